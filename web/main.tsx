@@ -6,7 +6,7 @@ import { Route, Router, Switch, useLocation } from 'wouter';
 import { DialogHost } from './components/action.tsx';
 import { Boundary, Empty, Loading, NotFound, Notice, Page } from './components/basics.tsx';
 import { LabNotices } from './components/lab.tsx';
-import { queries, RETRY_MS, SESSION_KEY } from './data/api.ts';
+import { queries, RETRY_MS, restartReads, SESSION_KEY } from './data/api.ts';
 import { followCluster, useCluster } from './data/cluster.ts';
 import { clock } from './data/format.ts';
 import { denial, fetchSession, loginFromAddress } from './data/session.ts';
@@ -90,11 +90,16 @@ function Shell({ user }: { user: UserInfo }) {
   const { isLoaded, outage, leader } = useCluster();
   const [path] = useLocation();
   const hasRole = user.Grants.length > 0;
+  const grants = JSON.stringify(user.Grants);
+  // A feed continues from its cursor, so other roles need a new one.
   useEffect(() => {
     const stop = new AbortController();
-    if (hasRole) void followCluster(stop.signal);
-    return () => stop.abort();
-  }, [hasRole]);
+    if (grants !== '[]') void followCluster(stop.signal);
+    return () => {
+      stop.abort();
+      void restartReads();
+    };
+  }, [grants]);
   const isStale = isLoaded && (outage !== undefined || leader === undefined);
   return (
     <div className="shell">

@@ -3,31 +3,30 @@ import { posix } from 'node:path';
 import { formatBytes, formatList, plural } from '../base/index.ts';
 import {
   asPreview,
+  type CheckoutFlags,
+  clusterVariables,
+  compareVariables,
   formatDiagnostic,
   loadProject,
   locateProject,
+  NOTHING_DEPLOYED,
   type Note,
   type ProjectRequest,
+  RecordedFiles,
   type Stack,
   type StackPayload,
   type StackService,
   selectServices,
+  storeProject,
   translateProject,
+  warnOfShadowedVariables,
 } from '../compose/index.ts';
 import type { DeployedCheckout } from '../contract/index.ts';
 import { acceptContainerLabels, type PortConfig, publishAddressesOf, serviceModeKind } from '../model/index.ts';
-import { Checkout, type CheckoutFlags, NOTHING_DEPLOYED } from './checkout/checkout.ts';
+import { Checkout } from './checkout/checkout.ts';
 import { recordProjectFiles, refuseIgnoredOverride } from './checkout/compose-files.ts';
 import { checkInheritedDirectories } from './checkout/directory.ts';
 import { checkoutFiles, recordPayloads } from './checkout/single-files.ts';
-import {
-  compareVariables,
-  keptVariableFiles,
-  removedVariables,
-  replacedDotenvLines,
-  storedVariables,
-  warnOfShadowedVariables,
-} from './checkout/variables.ts';
 import { attachDirectories, type PackedStack } from './directories/attach.ts';
 import { cliError } from './errors.ts';
 import { MAX_TEXT_BYTES, readFileOrStdin } from './input-files.ts';
@@ -68,6 +67,8 @@ interface LoadedStack extends PackedStack {
   readonly outsideFiles: readonly OutsideFile[];
   readonly checkout: Checkout;
   readonly isNamedByDirectory: boolean;
+  /** Adds the Compose files to the record of the checkout, once the stack has its images and directories. */
+  readonly store: (sent: Stack) => void;
 }
 
 /** Prints what a project would become on a cluster. */
@@ -89,13 +90,14 @@ export async function readStack(
   // This warning cannot wait for the plan, because it may explain why the project does not load.
   const hiddenVariables = sandbox?.describeHiddenVariables(request);
   if (hiddenVariables !== undefined) printNote(printable(hiddenVariables));
-  const loaded = loadProject(request);
+  const loadedFiles = new RecordedFiles(request.files);
+  const loaded = loadProject({ ...request, files: loadedFiles });
   const project =
     flags.preview === undefined ? loaded : asPreview(loaded, flags.preview, checkout.deployed.PreviewDomain);
   recordProjectFiles(checkout, project);
   compareVariables(checkout, project.variableUsage, request.variables);
   warnOfShadowedVariables(checkout, project);
-  const files = checkoutFiles(checkout, request.files);
+  const files = new RecordedFiles(checkoutFiles(checkout, request.files));
   const paths = {
     hostPaths: checkout.deployed.HostPaths,
     projectPaths: checkout.deployed.Record?.AbsolutePaths,
@@ -116,7 +118,12 @@ export async function readStack(
   for (const path of namedFiles(flags)) filesRead.delete(path);
   const outsideFiles = findOutsideFiles(selected, project.directory, filesRead);
   const packed = await attachDirectories(recordPayloads(checkout, selected), project.directory, checkout);
-  return { ...packed, existingVolumes, outsideFiles, checkout, isNamedByDirectory: location.isNamedByDirectory };
+  const store = (sent: Stack) => {
+    if (flags.preview !== undefined) return;
+    storeProject(checkout, { request, project, loadedFiles, files, link: paths.link, translated: stack, sent });
+  };
+  const { isNamedByDirectory } = location;
+  return { ...packed, existingVolumes, outsideFiles, checkout, isNamedByDirectory, store };
 }
 
 /**
@@ -152,10 +159,7 @@ export async function openCheckout(flags: ProjectFlags, readDeployed: ClusterRea
     ...local,
     // Deployed variables must not redirect the deployment to another stack.
     name: location.name,
-    keptVariableFiles: keptVariableFiles(checkout),
-    storedVariables: storedVariables(checkout),
-    removedVariables: removedVariables(checkout),
-    replacedLines: replacedDotenvLines(checkout),
+    ...clusterVariables(checkout),
     skipsBuilds: flags.build === false,
     sendsRegistryLogins: flags.withRegistryAuth === true,
   };

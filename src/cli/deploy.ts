@@ -152,6 +152,7 @@ export async function deploy(services: readonly string[], flags: DeployFlags): P
   const { buildStack } = await import('./build/build-stack.ts');
   const built = flags.build === false ? { stack } : await buildStack(daemon, stack, checkout, flags);
   await uploadDirectories(daemon, project);
+  project.store(built.stack);
 
   const unversioned = directories.filter(({ kind, isVersioned }) => kind === 'data' && !isVersioned);
   const absolutePaths = stack.services.flatMap((service) => service.absolutePaths ?? []);

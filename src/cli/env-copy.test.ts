@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { NOTHING_DEPLOYED } from './checkout/checkout.ts';
+import { NOTHING_DEPLOYED } from '../compose/index.ts';
 import { copyOfVariables } from './env-copy.ts';
 
 const source = {

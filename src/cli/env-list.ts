@@ -1,16 +1,15 @@
 /** `ruche env ls`, which says where the next deployment gets each variable from. */
 import { compareText, messageOf, RucheError } from '../base/index.ts';
 import { type DaemonAddress, fetchApi } from '../client/index.ts';
-import { formatDiagnostic, traceVariables, type VariableSource } from '../compose/index.ts';
+import { formatDiagnostic, NOTHING_DEPLOYED, traceVariables, type VariableSource } from '../compose/index.ts';
 import {
   describeCopies,
+  describeVariableState,
   type ListedVariable,
   VARIABLE_SOURCES,
-  VARIABLE_STATES,
   v1,
   writtenValues,
 } from '../contract/index.ts';
-import { NOTHING_DEPLOYED } from './checkout/checkout.ts';
 import { type ConnectionOptions, resolveDaemon } from './connection.ts';
 import { openCheckout, type ProjectFlags } from './deploy-project.ts';
 import type { ListFlags } from './options.ts';
@@ -50,15 +49,23 @@ export async function listVariables(flags: ListVariablesFlags): Promise<void> {
   const removed = listed.filter(({ State }) => State === 'removed').map(({ Name }) => Name);
   const variables = [...new Set([...origins.keys(), ...removed])].sort(compareText).map((Name) => {
     const { Source = NO_SOURCE, Overrides = [], Value } = origins.get(Name) ?? {};
-    const { State, UpdatedAt } = inCluster.get(Name) ?? {};
-    return { Name, Source, Overrides, State, UpdatedAt, ...(flags.showValues && { Value }) };
+    const { State, OverriddenIn, UpdatedAt } = inCluster.get(Name) ?? {};
+    return {
+      Name,
+      Source,
+      Overrides,
+      State,
+      ...(OverriddenIn && { OverriddenIn }),
+      UpdatedAt,
+      ...(flags.showValues && { Value }),
+    };
   });
   const header = ['NAME', 'SOURCE', 'OVERRIDES', 'STATE', 'CHANGED', flags.showValues ? 'VALUE' : ''];
-  const rows = variables.map(({ Name, Source, Overrides, State, UpdatedAt, Value = '' }) => [
+  const rows = variables.map(({ Name, Source, Overrides, UpdatedAt, Value = '' }) => [
     Name,
     Source,
     Overrides.join(', ') || '-',
-    State === undefined ? '-' : VARIABLE_STATES[State],
+    describeVariableState(inCluster.get(Name) ?? {}) ?? '-',
     formatUtcTime(UpdatedAt),
     Value,
   ]);

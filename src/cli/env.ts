@@ -4,8 +4,9 @@ import type { Command } from 'commander';
 import { fetchApi } from '../client/index.ts';
 import { describeVariableUpdate, GENERATED_PASSWORD_BYTES, type RequestOf, v1 } from '../contract/index.ts';
 import { COMMAND } from '../model/index.ts';
-import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
+import { resolveDaemon, withConnection } from './connection.ts';
 import { copyOfVariables } from './env-copy.ts';
+import type { RedeployFlags } from './env-deploy.ts';
 import type { ListVariablesFlags } from './env-list.ts';
 import { cliError } from './errors.ts';
 import { MAX_TEXT_BYTES, readFileOrStdin, readTextOrStdin } from './input-files.ts';
@@ -14,7 +15,7 @@ import { printNote, printPlain } from './output.ts';
 import { requireStack, type StackFlag } from './project.ts';
 import { prompt } from './prompt.ts';
 
-type EnvFlags = ConnectionOptions & StackFlag;
+type EnvFlags = RedeployFlags & StackFlag & { readonly deploy?: true };
 type Update = RequestOf<'POST /stacks/{name}/variables'>;
 
 export function registerEnv(program: Command): void {
@@ -24,6 +25,17 @@ export function registerEnv(program: Command): void {
       '-p, --stack <name>',
       'Name of the stack (default: the project in this directory)',
     );
+  const change = (name: string) =>
+    subcommand(name)
+      .option('--deploy', "Deploy the change at once, with the running revision's Compose files, images and secrets")
+      .option('-y, --yes', 'With --deploy, apply the plan without a prompt')
+      .option('-d, --detach', 'With --deploy, return as soon as the deployment has started')
+      .option(
+        '--trust <user>',
+        "With --deploy, let this user's files and variables run with privileges that they lack (repeatable)",
+        collect,
+      )
+      .hook('preAction', (command) => checkDeployFlags(command.opts()));
 
   subcommand('ls')
     .description('List the variables, where the next deployment gets each of them, and whether they are deployed')
@@ -38,7 +50,7 @@ export function registerEnv(program: Command): void {
       await listVariables(flags);
     });
 
-  subcommand('set')
+  change('set')
     .description('Set variables for the next deployment')
     .argument('<assignment...>', 'NAME=VALUE, or one NAME whose value comes from a prompt or the standard input')
     .option(
@@ -53,7 +65,7 @@ export function registerEnv(program: Command): void {
       );
     });
 
-  subcommand('rm')
+  change('rm')
     .description('Remove variables from the next deployment')
     .argument('<name...>', 'Names of the variables')
     .action(async (names: readonly string[], flags: EnvFlags) => {
@@ -61,7 +73,7 @@ export function registerEnv(program: Command): void {
       await update(await stackOf(flags), { Variables: names.map((Name) => ({ Name, Value: null })) }, flags);
     });
 
-  subcommand('import')
+  change('import')
     .description('Set all variables of a file, and keep the others')
     .argument('<file>', 'File in the format of .env, or - for standard input')
     .action(importFile);
@@ -82,6 +94,10 @@ export function registerEnv(program: Command): void {
 
 const stackOf = ({ stack }: EnvFlags) => requireStack(stack, 'a stack with --stack');
 const hasValue = (assignment: string) => assignment.includes('=');
+
+function checkDeployFlags({ deploy, yes, detach, trust }: EnvFlags): void {
+  if (!deploy && (yes || detach || trust)) throw cliError('env-deploy-missing');
+}
 
 /** A script can repeat this without locking an application out of its database. */
 function generate(names: readonly string[]): Update {
@@ -151,7 +167,14 @@ async function importFile(file: string, flags: EnvFlags): Promise<void> {
 
 async function update(name: string, body: Update, flags: EnvFlags): Promise<void> {
   const request = v1('POST /stacks/{name}/variables', { name, body });
-  const result = await fetchApi(await resolveDaemon(flags), request);
+  const daemon = await resolveDaemon(flags);
+  const result = await fetchApi(daemon, request);
   printPlain(...describeVariableUpdate(name, body, result));
+  if (!flags.deploy && result.Changed.length > 0)
+    printPlain(`The change takes effect with the next "${COMMAND.deploy}". To apply one at once, add --deploy.`);
   for (const warning of result.Warnings) printNote(`Warning: ${warning}`);
+  if (!flags.deploy) return;
+  // The Compose loader would slow down the start of every other command.
+  const { redeploy } = await import('./env-deploy.ts');
+  await redeploy(daemon, name, flags);
 }

@@ -444,6 +444,7 @@ export const cliError = defineErrors({
     message: ({ program, address, reason }: { program: string; address: string; reason: string }) =>
       `${program} cannot provide the credentials for ${address}: ${reason}`,
   },
+  'env-deploy-missing': { kind: 'invalid', message: () => '--yes, --detach and --trust need --deploy' },
   'env-value-unexpected': { kind: 'invalid', message: () => 'give only the names of the variables, without values' },
   'env-values-missing': {
     kind: 'invalid',

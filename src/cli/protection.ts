@@ -37,7 +37,7 @@ export async function printProtection(daemon: DaemonAddress): Promise<void> {
 }
 
 async function readSetup(daemon: DaemonAddress, nodes: readonly Node[]): Promise<ClusterSetup> {
-  const resilience = await fetchApi(daemon, v1('GET /resilience'));
+  const resilience = await fetchApi(daemon, v1('GET /resilience', { query: {} }));
   const ingress = await fetchApi(daemon, v1('GET /ingress'));
   const { Volumes: volumes } = await fetchApi(daemon, v1('GET /volumes', { query: { sizes: false } }));
   const repository = await callApi(daemon, v1('GET /backup-repository'));

@@ -58,7 +58,9 @@ function analysisOf({
   scale = [],
 }: WhatIfOptions): V1Request<Resilience | WhatIf> {
   const query = { lose, 'lose-label': loseLabel, drain, scale };
-  return Object.values(query).flat().length === 0 ? v1('GET /resilience') : v1('GET /what-if', { query });
+  return Object.values(query).flat().length === 0
+    ? v1('GET /resilience', { query: {} })
+    : v1('GET /what-if', { query });
 }
 
 function formatDomains(result: Resilience | WhatIf): string {

@@ -5,6 +5,10 @@
  * - The package is pure and treats its input as untrusted. Files and variables are arguments, and its work is bounded.
  */
 
+export { type CheckoutFlags, NOTHING_DEPLOYED, ProjectInputs } from './checkout/project-inputs.ts';
+export { type ProjectEdits, type Redeployment, redeploymentOf } from './checkout/redeploy.ts';
+export { RecordedFiles, storeProject } from './checkout/store-project.ts';
+export { clusterVariables, compareVariables, warnOfShadowedVariables } from './checkout/variables.ts';
 export {
   fail,
   formatDiagnostic,

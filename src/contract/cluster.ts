@@ -117,6 +117,7 @@ const serviceSummary = named('ServiceSummary', {
   UnreadyTasks: optional(integer('The number of running tasks that fail their readiness probe, if any do.')),
   DesiredTasks: integer(),
   CompletedTasks: integer(),
+  StopsWithoutQuorum: optional(flag('Set if the nodes stop its tasks while they cannot reach a quorum of managers.')),
   Ports: list(
     named('Port', {
       Protocol: text(),
@@ -167,6 +168,7 @@ const namedSummary = named('NamedSummary', {
   Kind: oneOf('network', 'secret', 'config'),
   ID: text(),
   Name: text(),
+  VersionOf: optional(text('The name that all versions of a secret or config share, if it is another one.')),
   Stack: stack,
   Version: version,
 });
@@ -674,6 +676,33 @@ const trafficSchema = named('Traffic', {
 });
 export type Traffic = Type.Static<typeof trafficSchema>;
 
+const slowPath = named('SlowPath', {
+  Method: text(),
+  Host: text(),
+  Path: text('A star stands for a number, a UUID or a digest.'),
+  Requests: integer(),
+  MedianMs: integer('The time until the response headers.'),
+  P99Ms: integer(),
+});
+export type SlowPath = Type.Static<typeof slowPath>;
+
+const slowPathsSchema = named('SlowPaths', {
+  Paths: list(slowPath, 'The ten paths with the highest median, slowest first.'),
+  Requests: integer('The number of requests that were read. These are the newest 10,000 in the window.'),
+  Problems: list(text(), 'Why requests may be missing.'),
+});
+export type SlowPaths = Type.Static<typeof slowPathsSchema>;
+
+const volumeUsageSchema = named('VolumeUsage', {
+  StepSeconds: step,
+  Samples: list(
+    Type.Object({ Time: time(), SizeBytes: integer() }),
+    'Oldest first, while a task has mounted it on this node.',
+  ),
+  Missing: missingNodes,
+});
+export type VolumeUsage = Type.Static<typeof volumeUsageSchema>;
+
 const DEFAULT_WINDOW_SECONDS = (MAX_USAGE_SAMPLES * USAGE_INTERVAL_MS) / 1_000;
 /** Nodes store the means of services, but not of tasks. */
 export const maxUsageWindowSeconds = {
@@ -863,6 +892,9 @@ export const clusterOperations = {
     summary: 'Try the loss of each node, and list what does not survive it',
     permission: ['cluster', 'read'],
     deadline: 'unbounded',
+    query: {
+      recent: flag('With `true`, the result can be five minutes old, if no node or service has changed since.'),
+    },
     response: resilienceSchema,
   },
   'GET /nodes/{id}/drain-preview': {
@@ -899,6 +931,21 @@ export const clusterOperations = {
     permission: ['stack', 'read'],
     query: usageQuery(maxUsageWindowSeconds.service),
     response: trafficSchema,
+  },
+  'GET /stacks/{name}/slow-paths': {
+    id: 'getSlowPaths',
+    summary: 'List the slowest paths in the access log of a stack',
+    permission: ['stack', 'read'],
+    deadline: 'unbounded',
+    query: usageQuery(maxUsageWindowSeconds.service),
+    response: slowPathsSchema,
+  },
+  'GET /volume-records/{id}/usage': {
+    id: 'getVolumeUsage',
+    summary: 'Get the recent sizes of a volume',
+    permission: ['volumeRecord', 'list'],
+    query: usageQuery(maxUsageWindowSeconds.node),
+    response: volumeUsageSchema,
   },
   'GET /tasks/{id}/usage': {
     id: 'getTaskUsage',

@@ -52,9 +52,12 @@ export {
   resilienceSchema,
   type ServiceForecast,
   type ServiceSummary,
+  type SlowPath,
+  type SlowPaths,
   statusSchema,
   type TaskSummary,
   type Traffic,
+  type VolumeUsage,
   type WhatIf,
   type WorkloadUsage,
   whatIfSchema,
@@ -179,10 +182,10 @@ export {
 } from './wording/stacks.ts';
 export {
   describeCopies,
+  describeVariableState,
   describeVariableUpdate,
   GENERATED_PASSWORD_BYTES,
   VARIABLE_SOURCES,
-  VARIABLE_STATES,
   writtenValues,
 } from './wording/variables.ts';
 export {

@@ -107,6 +107,7 @@ export type StackSummary = Type.Static<typeof stackSummarySchema>;
 const stackInfoSchema = named('StackInfo', {
   ...summaryFields,
   Modified: flag('Whether the services differ from the current revision.'),
+  RollbackTarget: optional(integer('The revision that a rollback restores by default, if there is one.')),
   History: list(revisionInfo, 'Oldest first.'),
   Volumes: list(
     named('StackVolume', { Name: text(), Service: text(), Slot: integer(), NodeID: text(), Hostname: text() }),
@@ -380,6 +381,7 @@ const variableSchema = named(
       'The sources that have a value. The first one wins. A `copy` is a stored variable that version 0.5 took from `.env`, and `kept` is the deployed `.env`.',
     ),
     State: Type.Optional(oneOf('changed', 'removed', 'deployed', 'unused')),
+    OverriddenIn: Type.Optional(list(text(), 'The services in which an update outside a deployment has changed it.')),
     UpdatedAt: Type.Optional(time()),
   },
   'The states `changed` and `removed` await a deployment. A variable that only the deployed `.env` has lacks a state and a time.',

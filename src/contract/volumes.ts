@@ -336,6 +336,7 @@ const operationSchema = Type.Object(
       'The volumes that have the previous data.',
     ),
     WritesMissingSince: Type.Optional(time('A failover has given up the writes after this time.')),
+    UndoSnapshots: Type.Optional(list(text(), 'The IDs of the copies whose restore undoes a complete operation.')),
     UndoCommand: Type.Optional(text('The command that undoes a complete operation.')),
     StoppedMs: Type.Optional(integer('The time from the request to stop the tasks until all of them ran again.')),
   },

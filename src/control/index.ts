@@ -350,6 +350,7 @@ export {
   databaseLabels,
   databaseQueries,
   decideVariableChange,
+  defaultRollbackTarget,
   describeDataRollback,
   type ExamineNode,
   examineServices,
@@ -377,6 +378,7 @@ export {
   type OperationRequest,
   onlyMoves,
   operationsInProgress,
+  overriddenVariables,
   PLAN_STEPS,
   type PlanInputs,
   type PlanRequest,
@@ -422,6 +424,7 @@ export {
   variablesAndRemovals,
   volumeQueries,
   volumesRemovedLater,
+  withoutReplacedValues,
   withoutVariables,
 } from './stacks/deployment/index.ts';
 export { stackOf, stackOfTask } from './stacks/deployment/stack-of.ts';

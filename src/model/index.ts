@@ -11,6 +11,7 @@ export {
   type Author,
   type Grant,
   grantSchema,
+  isPrivilege,
   type Privilege,
   type Role,
   roles,
@@ -282,7 +283,12 @@ export {
   MIN_ERRORS,
   type RequestCounts,
 } from './ingress/request-outcomes.ts';
-export { RESPONSE_TIME_BUCKETS, responseTimeBucket, responseTimeQuantile } from './ingress/response-times.ts';
+export {
+  RESPONSE_TIME_BOUNDS_MS,
+  RESPONSE_TIME_BUCKETS,
+  responseTimeBucket,
+  responseTimeQuantile,
+} from './ingress/response-times.ts';
 export {
   followWithinRoute,
   formatRouteRequest,
@@ -509,6 +515,7 @@ export { inheritedLabels, REBOOT_LABEL, SSH_LABEL } from './node/machine-labels.
 export {
   type CdiAlias,
   type DataPath,
+  type DiskGrowth,
   type DiskPressure,
   type DiskUser,
   MAX_DISK_USERS,
@@ -918,6 +925,7 @@ export {
   coversPath,
   MAX_CHECKOUT_BYTES,
   payloadKey,
+  withoutProject,
 } from './stack/checkout.ts';
 export { isSameJobVersion, type JobResult, jobVersionOf } from './stack/job-result.ts';
 export {
@@ -1054,6 +1062,12 @@ export {
   stackId,
   stackOperationId,
 } from './stack/stack.ts';
+export {
+  MAX_STORED_PROJECT_BYTES,
+  type StoredFile,
+  type StoredProject,
+  type StoredService,
+} from './stack/stored-project.ts';
 export type { TrashedItem, TrashedObject, TrashedRevision } from './stack/trash.ts';
 export {
   fallbackKey,
@@ -1249,6 +1263,7 @@ export {
   stagedVolumeName,
   subjectOfOperation,
   undoCommandOf,
+  undoSnapshotsOf,
   type VolumeOperation,
   type VolumeSource,
   volumeLock,

@@ -38,6 +38,7 @@ import { backupWarnings } from './backups.ts';
 import { cronProblems } from './cron.ts';
 import { dataPathWarnings } from './data-path-warnings.ts';
 import { diagnose } from './diagnosis.ts';
+import { diskGrowthProblems } from './disk-growth.ts';
 import { diskUserWarnings } from './disk-users.ts';
 import { evictionPauseWarnings } from './eviction-pause.ts';
 import { expectedFailovers } from './failover-progress.ts';
@@ -142,6 +143,7 @@ export function* assessCluster(
         brokenPaths.map((Message) => ({ Key: 'data-path', Message })),
       ),
       ...withCode('disk-use', diskUserWarnings(view, own, permissions)),
+      ...withCode('disk-growth', diskGrowthProblems(view)),
       ...withCode('overload', overloadProblems(manager)),
       ...withCode('manager-memory', heapProblems(view, manager.stats?.().heapPercents ?? new Map())),
       ...withCode('task-history', taskCapacityWarnings(view)),

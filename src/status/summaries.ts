@@ -8,7 +8,7 @@ import type {
   ServiceSummary,
   TaskSummary,
 } from '../contract/index.ts';
-import { roleOf, sharesDataWhenScaled, stackOf, stackOfTask, updateObstacle } from '../control/index.ts';
+import { roleOf, seriesName, sharesDataWhenScaled, stackOf, stackOfTask, updateObstacle } from '../control/index.ts';
 import { isCompletedOneShot } from '../control/replicas/state/index.ts';
 import { isKnownToRun, isLive, isOutdated, mayRunGlobal } from '../control/replicas/tasks/index.ts';
 import {
@@ -24,6 +24,7 @@ import {
   failsReadiness,
   hasTasks,
   isAutoscaled,
+  isExclusive,
   NO_SERVICE,
   type Node,
   nameOf,
@@ -60,7 +61,17 @@ export function summarize(view: View, Kind: FeedKind, ID: string): FeedObject | 
   const object = view.get(Kind, ID);
   if (object === undefined) return undefined;
   const Stack = stackOf(object);
-  return { Kind, ID, Name: nameOf(Kind, object), ...(Stack && { Stack }), Version: object.Version.Index };
+  const Name = nameOf(Kind, object);
+  const payload = Kind === 'network' ? undefined : view.get(Kind, ID);
+  const VersionOf = payload === undefined ? Name : seriesName(payload);
+  return {
+    Kind,
+    ID,
+    Name,
+    ...(VersionOf !== Name && { VersionOf }),
+    ...(Stack && { Stack }),
+    Version: object.Version.Index,
+  };
 }
 
 export function summarizeNode(view: View, node: Node): NodeSummary {
@@ -100,13 +111,13 @@ function describeNodeState({ Status, Internal: { MarkedDown, HasLeft } }: Node):
 
 /** Summarizes a service. Its tasks are read only if it is global, is a job, may have completed, or has a budget or an unfinished rollout. */
 export function summarizeService(view: View, service: Service): ServiceSummary {
-  const { ID, Spec, UpdateStatus, Endpoint } = service;
+  const { ID, Spec, Endpoint } = service;
   const addressesOf = publishAddressesOf(Spec.TaskTemplate?.ContainerSpec);
   const Stack = stackOf(service);
-  const { Canary, Cron } = service.Internal;
+  const { Cron } = service.Internal;
   const Rebalance = summarizeRebalance(view, service);
   const Budget = summarizeBudget(view, service);
-  const Obstacle = updateObstacle(service);
+  const Rollout = summarizeRollout(view, service);
   const UnreadyTasks = view.taskTotals(ID).unready;
   const UnsharedData = unsharedData(Spec);
   const counts = serviceStatus(view, service);
@@ -125,6 +136,7 @@ export function summarizeService(view: View, service: Service): ServiceSummary {
     // Docker's count for a job is its concurrency even after the run, which would look like a missing task.
     ...((isSkipped || isCompleteJob) && { DesiredTasks: 0 }),
     ...(UnreadyTasks > 0 && { UnreadyTasks }),
+    ...(isExclusive(Spec.Labels) && { StopsWithoutQuorum: true }),
     ...(serviceModeKind(Spec) === 'global' && { DesiredTasks: countNodes(view, service) }),
     ...(isCompletedOneShot(view, service) && { DesiredTasks: 0, Completed: true }),
     Ports: (Endpoint?.Ports ?? []).map((port) => ({
@@ -134,17 +146,7 @@ export function summarizeService(view: View, service: Service): ServiceSummary {
       PublishMode: port.PublishMode ?? 'ingress',
       ...(addressesOf(port).length > 0 && { Addresses: [...addressesOf(port)] }),
     })),
-    ...(UpdateStatus && {
-      Rollout: {
-        State: UpdateStatus.State,
-        StartedAt: UpdateStatus.StartedAt,
-        ...(UpdateStatus.CompletedAt && { CompletedAt: UpdateStatus.CompletedAt }),
-        Message: describeUpdate(UpdateStatus),
-        ...(Obstacle && { Obstacle }),
-        ...(Canary && { Canary: Canary.IsWaiting ? 'waiting' : 'starting' }),
-        ...(!UpdateStatus.State.endsWith('completed') && { UpdatedTasks: countUpdated(view, service) }),
-      },
-    }),
+    ...(Rollout && { Rollout }),
     ...(Rebalance && { Rebalance }),
     ...(Budget && { Budget }),
     ...(Cron && { Run: (activeRuns(Cron)[0] ?? Cron.Runs.findLast(hasTasks))?.State ?? 'none' }),
@@ -152,6 +154,21 @@ export function summarizeService(view: View, service: Service): ServiceSummary {
     ...(isAutoscaled(Spec) && { Autoscaled: true }),
     ...(UnsharedData.length > 0 && { UnsharedData }),
     ...(UnsharedData.length > 0 && sharesDataWhenScaled(view, service) && { SharesDataWhenScaled: true }),
+  };
+}
+
+function summarizeRollout(view: View, service: Service): ServiceSummary['Rollout'] {
+  const { UpdateStatus, Internal } = service;
+  if (!UpdateStatus) return undefined;
+  const Obstacle = updateObstacle(service);
+  return {
+    State: UpdateStatus.State,
+    StartedAt: UpdateStatus.StartedAt,
+    ...(UpdateStatus.CompletedAt && { CompletedAt: UpdateStatus.CompletedAt }),
+    Message: describeUpdate(UpdateStatus),
+    ...(Obstacle && { Obstacle }),
+    ...(Internal.Canary && { Canary: Internal.Canary.IsWaiting ? 'waiting' : 'starting' }),
+    ...(!UpdateStatus.State.endsWith('completed') && { UpdatedTasks: countUpdated(view, service) }),
   };
 }
 

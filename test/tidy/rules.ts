@@ -6,7 +6,7 @@ export const allowedImports: Readonly<Record<string, readonly string[]>> = {
   store: ['base', 'model'],
   control: ['base', 'model', 'store', 'contract'],
   contract: ['base', 'model'],
-  compose: ['base', 'model'],
+  compose: ['base', 'model', 'contract'],
   network: ['base', 'model', 'os'],
   ingress: ['base', 'model', 'os', 'network', 'ca', 'control'],
   rpc: ['base', 'model'],

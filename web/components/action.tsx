@@ -140,6 +140,19 @@ export function Action({ label, subject, denied, icon, kind, outlivesButton, chi
   );
 }
 
+/** Returns a handler that starts a mutation unless it is running. The second click of a double click can precede the next render. */
+export function useOnce(mutate: (variables: undefined, options: { onSettled: () => void }) => void): () => void {
+  const isRunning = useRef(false);
+  const onSettled = () => {
+    isRunning.current = false;
+  };
+  return () => {
+    if (isRunning.current) return;
+    isRunning.current = true;
+    mutate(undefined, { onSettled });
+  };
+}
+
 interface ConfirmProps<Result> {
   verb: string;
   /** The equivalent CLI command. */
@@ -175,6 +188,7 @@ export function Confirm<Result>({
     // Some forms contain passwords, which must not stay in the cache.
     gcTime: 0,
   });
+  const submit = useOnce(mutate);
   const { outage } = useCluster();
   const isResultUnknown = error instanceof ConnectionError || (isPending && outage !== undefined);
   if (result && data !== undefined) return <div className="stack">{result(data)}</div>;
@@ -195,7 +209,7 @@ export function Confirm<Result>({
       className="stack"
       onSubmit={(event) => {
         event.preventDefault();
-        mutate();
+        submit();
       }}
     >
       {children}

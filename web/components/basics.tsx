@@ -4,6 +4,7 @@ import { Link, useSearchParams } from 'wouter';
 import { ApiError } from '../data/api.ts';
 import { ago, number, sentence } from '../data/format.ts';
 import { pageOf } from '../data/remedy-pages.ts';
+import { denial } from '../data/session.ts';
 import type { State, Tone } from '../data/states.ts';
 import type { Remedy } from '../data/types.ts';
 import { Icon, type IconName } from './icon.tsx';
@@ -141,6 +142,14 @@ export function Blank({ icon, title, command, children }: Parent<{ icon: IconNam
   );
 }
 
+/** Leads from an empty page to the editor, if the user may deploy. */
+export const DeployLink = ({ children = 'Deploy a Compose file' }: Parent) =>
+  !denial.create() && (
+    <Link className="button primary" href="/deploy">
+      {children}
+    </Link>
+  );
+
 export const NameLink = ({ kind, name }: { kind: 'network' | 'secret' | 'config' | 'user'; name: string }) => (
   <Link className="name" href={`/${kind}s/${name}`}>
     <Icon name={kind} />
@@ -172,7 +181,7 @@ export class Boundary extends Component<Parent, { error?: Error }> {
   }
 }
 
-export function Stat({ label, value, of, children }: Parent<{ label: string; value: number | string; of?: number }>) {
+export function Stat({ label, value, of, children }: Parent<{ label: string; value: ReactNode; of?: number }>) {
   return (
     <div className="card stat">
       <span className="muted">{label}</span>

@@ -5,14 +5,16 @@ import { bytes, clock, cores, dateTime, milliseconds, perSecond } from '../data/
 const HEIGHT = 140;
 /** These colors are legible in both themes, so a change of theme needs no redraw. */
 const axis = { stroke: '#7d8390', font: '11px Inter', grid: { stroke: '#80808022', width: 1 }, ticks: { show: false } };
+const byteAxis = {
+  format: bytes,
+  minimum: 2 ** 20,
+  steps: { incrs: Array.from({ length: 50 }, (_, power) => 2 ** power) },
+};
 const metrics = {
   NanoCPUs: { format: cores, color: '#e8930c', minimum: 1e7, steps: {} },
-  MemoryBytes: {
-    format: bytes,
-    color: '#4f8ff7',
-    minimum: 2 ** 20,
-    steps: { incrs: Array.from({ length: 50 }, (_, power) => 2 ** power) },
-  },
+  MemoryBytes: { ...byteAxis, color: '#4f8ff7' },
+  DiskBytes: { ...byteAxis, color: '#1fa3a8' },
+  SizeBytes: { ...byteAxis, color: '#1fa3a8' },
   RequestRate: { format: perSecond, color: '#2fa66a', minimum: 0.5, steps: {} },
   ErrorRate: { format: perSecond, color: '#e5484d', minimum: 0.5, steps: {} },
   P99ResponseMs: { format: milliseconds, color: '#c052c9', minimum: 10, steps: {} },
@@ -154,7 +156,7 @@ export default function Chart({
       ref={box}
       className="chart"
       role="img"
-      aria-label={`${field === 'NanoCPUs' || field === 'MemoryBytes' ? 'Usage' : 'Traffic'} in the last ${range.name}`}
+      aria-label={`${field === 'NanoCPUs' || field.endsWith('Bytes') ? 'Usage' : 'Traffic'} in the last ${range.name}`}
     />
   );
 }

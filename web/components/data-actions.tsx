@@ -27,9 +27,9 @@ import type {
   RestoreRequest,
   VolumeOperationInfo,
 } from '../data/types.ts';
-import { hasEnded, PROGRESS_MS, refreshVolumes } from '../data/volumes.ts';
-import { Confirm, Dismiss } from './action.tsx';
-import { Bar, Command, Failure, Notice } from './basics.tsx';
+import { hasEnded, LOCAL_SNAPSHOTS, PROGRESS_MS, refreshVolumes } from '../data/volumes.ts';
+import { Action, Confirm, Dismiss } from './action.tsx';
+import { Bar, Command, Failure, Loading, Notice } from './basics.tsx';
 import { Checkbox, Select } from './fields.tsx';
 import { CancelOperation } from './moves.tsx';
 import { Notices } from './plan.tsx';
@@ -81,7 +81,7 @@ function OperationState({
   operation: VolumeOperationInfo;
   describeResult: DescribeResult;
 }) {
-  const { Kind, Phase, ProgressBytes, TotalBytes, OldCopies, Message, UndoCommand } = operation;
+  const { Kind, Phase, ProgressBytes, TotalBytes, OldCopies, Message, UndoCommand, UndoSnapshots } = operation;
   if (Phase === 'failed')
     return (
       <Notice tone="bad">
@@ -99,7 +99,12 @@ function OperationState({
     <>
       <Notice tone="good">{describeResult(operation)}</Notice>
       {Message && <Notice tone="warn">{Message}.</Notice>}
-      {UndoCommand && (
+      {UndoSnapshots && (
+        <Action label="Undo" subject={`the ${OPERATION_NOUNS[Kind]}`} denied={undefined}>
+          <UndoRestore name={operation.Stack ?? operation.Volumes[0] ?? ''} ids={UndoSnapshots} />
+        </Action>
+      )}
+      {UndoCommand && !UndoSnapshots && (
         <div className="field">
           <small>To undo this</small>
           <Command text={UndoCommand} />
@@ -112,6 +117,20 @@ function OperationState({
         </p>
       ))}
     </>
+  );
+}
+
+function UndoRestore({ name, ids }: { name: string; ids: readonly string[] }) {
+  const { data, error } = useApi(LOCAL_SNAPSHOTS, { version: `undo ${ids}` });
+  if (data === undefined || error) return <Loading error={error} />;
+  const copies = ids.flatMap((id) => data.Snapshots.find(({ ID, Local }) => ID === id && !Local?.IsStandbyCopy) ?? []);
+  const [first, ...others] = copies;
+  if (first === undefined || copies.length < ids.length)
+    return <Notice tone="bad">The replaced data is gone, or its node does not respond.</Notice>;
+  return (
+    <RestoreSnapshots name={name} snapshots={[first, ...others]}>
+      This puts back the data from before the restore.
+    </RestoreSnapshots>
   );
 }
 
@@ -175,7 +194,7 @@ export function Restore({
   const [Volumes, setVolumes] = useState<string[]>([]);
   const selectNode = (id: string) => {
     setNodeId(id);
-    // A replica that moves would otherwise start without its other volumes.
+    // The services of a group move together, so all of their volumes must arrive.
     if (id !== '') setIncludesSiblings(true);
   };
   return (

@@ -25,7 +25,7 @@ import {
 } from '../data/stacks.ts';
 import type { DeploymentStatus, RevisionInfo } from '../data/types.ts';
 import { Action, Confirm } from './action.tsx';
-import { Ago, Badge, Card, Failure, Loading, Notice, Table } from './basics.tsx';
+import { Ago, Badge, Card, Failure, Loading, Notice, RemedyLinks, Table } from './basics.tsx';
 import { Checkbox } from './fields.tsx';
 import { Change, PlanDetails } from './plan.tsx';
 
@@ -119,7 +119,12 @@ function Outcome({ status }: { status: DeploymentStatus }) {
         </div>
       )}
       {FailureLogError && <p className="muted">The log of the failed task is unavailable: {FailureLogError}</p>}
-      {notes.length > 0 && <Notice tone="warn">{notes.join(' ')}</Notice>}
+      {notes.length > 0 && (
+        <Notice tone="warn">
+          {notes.join(' ')}
+          <RemedyLinks remedies={Revision.Remedies ?? []} />
+        </Notice>
+      )}
     </>
   );
 }
@@ -244,13 +249,13 @@ function Changes({ name, number }: { name: string; number: number }) {
   );
 }
 
-/** Returns a stack to a revision. Without a number, it undoes the last release. */
-export function RollBack({ name, number }: { name: string; number?: number }) {
+/** Returns a stack to a revision. */
+export function RollBack({ name, number }: { name: string; number: number }) {
   const [Data, setData] = useState(false);
   const change: StackChange = {
     name,
     action: 'rollback',
-    body: { ...(number !== undefined && { Revision: number }), ...(Data && { Data }) },
+    body: { Revision: number, ...(Data && { Data }) },
   };
   const words = [quote(name), number, Data && '--data'].filter(Boolean);
   // The plan must not change while it is shown, because the button applies exactly what the user has read.
@@ -269,7 +274,8 @@ export function RollBack({ name, number }: { name: string; number?: number }) {
       isDestructive={plan !== undefined && planRisks(plan).length > 0}
       isDisabled={plan === undefined || !hasWork(plan) || planObstacle(plan) !== undefined}
     >
-      A rollback does not run jobs, so it undoes a migration only if it restores the data.
+      The stack returns to revision {number}. A rollback does not run jobs, so it undoes a migration only if it restores
+      the data.
       <Checkbox label="Also restore the data, which discards all later writes" checked={Data} onChange={setData} />
       {plan ? <PlanDetails plan={plan} /> : <Loading error={error} />}
     </Confirm>

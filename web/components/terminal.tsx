@@ -3,7 +3,7 @@ import { Terminal as Xterm } from '@xterm/xterm';
 import { useEffect, useRef, useState } from 'react';
 import { COMMAND, commandLine } from '../../src/model/commands/names.ts';
 import { get, messageOf, post, SESSION_KEY } from '../data/api.ts';
-import { sentence } from '../data/format.ts';
+import { sentence, splitCommand } from '../data/format.ts';
 import type { Task } from '../data/types.ts';
 import { Command } from './basics.tsx';
 
@@ -102,7 +102,9 @@ export default function Terminal({ taskId, name }: { taskId: string; name: strin
         className="row"
         onSubmit={(event) => {
           event.preventDefault();
-          setCommand(text.trim().split(/\s+/));
+          const words = splitCommand(text);
+          if (words === undefined) setStatus('A quote is not closed.');
+          else setCommand(words);
         }}
       >
         <input aria-label="Program" required value={text} onChange={(event) => setText(event.target.value)} />

@@ -4,6 +4,7 @@ import { USAGE_MS, useApi, v1 } from '../data/api.ts';
 import { milliseconds, perSecond } from '../data/format.ts';
 import type { IngressStatus, ServiceSummary } from '../data/types.ts';
 import { Badge, Boundary, Card, Loading } from './basics.tsx';
+import { SlowPaths } from './slow-paths.tsx';
 import { MissingNodes, RangeChoice, useDeployments, useRange, useRemovedNodes } from './usage.tsx';
 
 const Chart = lazy(() => import('./chart.tsx'));
@@ -38,6 +39,7 @@ export function Traffic({ subject, services }: { subject: Subject; services: rea
         ))}
       </Card>
       <Charts subject={subject} />
+      {'stack' in subject && <SlowPaths stack={subject.stack} />}
     </>
   );
 }

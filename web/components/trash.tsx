@@ -2,13 +2,13 @@ import { lastStatesOf } from '../../src/contract/wording/volumes.ts';
 import { commandOf } from '../../src/model/commands/render.ts';
 import { describeCopyOrigin, isSetAside } from '../../src/model/wording/index.ts';
 import { useApi, v1 } from '../data/api.ts';
-import { dateTime } from '../data/format.ts';
+import { count, dateTime } from '../data/format.ts';
 import { denial } from '../data/session.ts';
 import type { BackupSnapshot } from '../data/types.ts';
-import { LOCAL_SNAPSHOTS } from '../data/volumes.ts';
+import { type Instant, LOCAL_SNAPSHOTS, RECORDS, replacedStatesOf } from '../data/volumes.ts';
 import { Action } from './action.tsx';
 import { Ago, Card, Command, Notice, Table } from './basics.tsx';
-import { Restore } from './data-actions.tsx';
+import { Restore, RestoreSnapshots } from './data-actions.tsx';
 import { RestoreRemovedStack } from './operations.tsx';
 
 /** Each reading asks all nodes. */
@@ -31,8 +31,10 @@ function siblingsOf(copy: BackupSnapshot, all: readonly BackupSnapshot[]): Backu
 export function Trash() {
   const { data } = useApi(LOCAL_SNAPSHOTS, { everyMs: REFRESH_MS });
   const stacks = useApi(v1('GET /trashed-stacks'), { everyMs: REFRESH_MS }).data ?? [];
+  const records = useApi(RECORDS, { everyMs: REFRESH_MS }).data ?? [];
+  const replaced = replacedStatesOf(records, data?.Snapshots ?? []);
   const copies = lastStatesOf(data?.Snapshots ?? []).toReversed();
-  if (copies.length === 0) return null;
+  if (copies.length + replaced.length === 0) return null;
   const stackNames = new Set(stacks.filter(({ Volumes }) => Volumes.length > 0).map(({ Name }) => Name));
   return (
     <Card title="Trash">
@@ -65,39 +67,74 @@ export function Trash() {
           }}
         />
       )}
-      <Table
-        // A standby's copy has the ID of its original.
-        rows={copies.map((copy) => ({ ID: `${copy.NodeID}/${copy.ID}`, copy }))}
-        empty="The trash is empty."
-        columns={{
-          Volume: ({ copy }) => copy.Volume,
-          Node: ({ copy }) => copy.Hostname,
-          Contents: ({ copy }) => describeContents(copy),
-          Trashed: ({ copy }) => <Ago time={copy.Local?.TrashedAt ?? ''} />,
-          Expires: ({ copy }) => dateTime(copy.Local?.ExpiresAt ?? ''),
-          Actions: ({ copy }) => (
-            <Action
-              label="Restore"
-              subject={`${copy.Volume} from the trash of ${copy.Hostname}`}
-              kind="quiet"
-              denied={denial.operate(copy.Stack)}
-            >
-              {stackNames.has(copy.Stack ?? '') && (
-                <div className="field">
-                  <small>This restores only the volume. To bring back its removed stack with the passwords, run</small>
-                  <Command text={commandOf({ Kind: 'restore-stack', Stack: copy.Stack ?? '' })} />
-                </div>
-              )}
-              <Restore
-                volume={copy.Volume ?? ''}
-                snapshot={copy}
-                siblings={siblingsOf(copy, copies)}
-                dumpTargets={[]}
-              />
-            </Action>
-          ),
-        }}
-      />
+      {replaced.length > 0 && <ReplacedData states={replaced} />}
+      <details open={stackNames.size + replaced.length === 0}>
+        <summary>{count(copies.length, 'single volume')}, with the copies on standbys</summary>
+        <Table
+          // A standby's copy has the ID of its original.
+          rows={copies.map((copy) => ({ ID: `${copy.NodeID}/${copy.ID}`, copy }))}
+          empty="The trash is empty."
+          columns={{
+            Volume: ({ copy }) => copy.Volume,
+            Node: ({ copy }) => copy.Hostname,
+            Contents: ({ copy }) => describeContents(copy),
+            Trashed: ({ copy }) => <Ago time={copy.Local?.TrashedAt ?? ''} />,
+            Expires: ({ copy }) => dateTime(copy.Local?.ExpiresAt ?? ''),
+            Actions: ({ copy }) => (
+              <Action
+                label="Restore"
+                subject={`${copy.Volume} from the trash of ${copy.Hostname}`}
+                kind="quiet"
+                denied={denial.operate(copy.Stack)}
+              >
+                {stackNames.has(copy.Stack ?? '') && (
+                  <div className="field">
+                    <small>
+                      This restores only the volume. To bring back its removed stack with the passwords, run
+                    </small>
+                    <Command text={commandOf({ Kind: 'restore-stack', Stack: copy.Stack ?? '' })} />
+                  </div>
+                )}
+                <Restore
+                  volume={copy.Volume ?? ''}
+                  snapshot={copy}
+                  siblings={siblingsOf(copy, copies)}
+                  dumpTargets={[]}
+                />
+              </Action>
+            ),
+          }}
+        />
+      </details>
     </Card>
+  );
+}
+
+/** Has one row for each restore, with all volumes that it has replaced. */
+function ReplacedData({ states }: { states: readonly Instant[] }) {
+  const nameOf = ({ snapshots: [{ Stack, Volume = '' }] }: Instant) => Stack ?? Volume;
+  return (
+    <Table
+      rows={states.map((state) => ({ ...state, ID: state.id }))}
+      empty="No restore has replaced data."
+      columns={{
+        'Replaced data of': nameOf,
+        Volumes: ({ snapshots }) => snapshots.map(({ Volume }) => Volume).join(', '),
+        Replaced: ({ replacedAt = '' }) => <Ago time={replacedAt} />,
+        Actions: (state) => (
+          <Action
+            label="Undo the restore"
+            subject={`of ${nameOf(state)} at ${dateTime(state.replacedAt ?? '')}`}
+            kind="quiet"
+            denied={denial.operate(state.snapshots[0].Stack)}
+            outlivesButton
+          >
+            <RestoreSnapshots name={nameOf(state)} snapshots={state.snapshots}>
+              This puts back the data from before the restore.
+            </RestoreSnapshots>
+          </Action>
+        ),
+      }}
+    />
   );
 }

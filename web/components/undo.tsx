@@ -7,7 +7,14 @@ import { useCluster, useStatus } from '../data/cluster.ts';
 import { dateTime } from '../data/format.ts';
 import { isInProgress } from '../data/stacks.ts';
 import type { RevisionInfo, VolumeRecordInfo } from '../data/types.ts';
-import { type Instant, instantsOf, LOCAL_SNAPSHOTS, RECORDS, useProtection } from '../data/volumes.ts';
+import {
+  type Instant,
+  instantsOf,
+  LOCAL_SNAPSHOTS,
+  RECORDS,
+  replacedStatesOf,
+  useProtection,
+} from '../data/volumes.ts';
 import { Action } from './action.tsx';
 import { Loading, Notice } from './basics.tsx';
 import { RestoreSnapshots } from './data-actions.tsx';
@@ -15,16 +22,21 @@ import { RollBack } from './deployments.tsx';
 import { Select } from './fields.tsx';
 import { Notices } from './plan.tsx';
 
+const UNDO_MS = 3_600_000;
+
 /** The caller checks that the user may operate the stack. */
 export function UndoActions({ stack, latest }: { stack: string; latest: RevisionInfo | undefined }) {
   const hasData = useProtection().data?.Volumes.some(({ Stack }) => Stack === stack);
   const denied = latest && isInProgress(latest) ? 'A deployment is in progress.' : undefined;
-  const hasEarlierRevision = latest?.RollbackTo !== undefined || latest?.Origin === 'rollback';
+  const target = useApi(v1('GET /stacks/{name}', { name: stack }), {
+    enabled: latest !== undefined && latest.Number > 1,
+    version: `${latest?.Number} ${latest?.State}`,
+  }).data?.RollbackTarget;
   return (
     <>
-      {hasEarlierRevision && (
+      {target !== undefined && (
         <Action label="Roll back" subject={stack} denied={denied} outlivesButton>
-          <RollBack name={stack} />
+          <RollBack name={stack} number={target} />
         </Action>
       )}
       {hasData && (
@@ -54,7 +66,8 @@ function RestoreStack({ stack }: { stack: string }) {
     own.filter((record) => usersOf(record).some((name) => !names.has(name))),
   );
   const shared = formatList([...new Set(own.filter((record) => !unshared.includes(record)).map(({ Name }) => Name))]);
-  const instants = instantsOf(unshared, [...local.data.Snapshots, ...backups]);
+  const replaced = replacedStatesOf(unshared, local.data.Snapshots);
+  const instants = [...replaced, ...instantsOf(unshared, [...local.data.Snapshots, ...backups])];
   const gaps = [
     ...(shared
       ? [
@@ -64,7 +77,10 @@ function RestoreStack({ stack }: { stack: string }) {
     ...(saved.error ? [`The backups cannot be listed: ${saved.error.message}`] : []),
     ...local.data.Missing.map(({ Hostname, Reason }) => `The snapshots on ${Hostname} are not listed: ${Reason}`),
   ];
-  const [newest] = instants;
+  // Someone who returns here soon after a restore most likely wants to undo it.
+  const [newest = instants[0]] = instants.filter(
+    ({ replacedAt }) => !replacedAt || Date.now() - Date.parse(replacedAt) < UNDO_MS,
+  );
   return (
     <div className="stack">
       <Notices tone="warn" texts={gaps} />
@@ -97,6 +113,7 @@ function ChooseInstant({
   const describe = (instant: Instant) => {
     const [{ Time, Local }] = instant.snapshots;
     const share = leftOutOf(instant).length > 0 ? `, ${instant.volumeIds.size} of ${records.length} volumes` : '';
+    if (instant.replacedAt) return `${dateTime(instant.replacedAt)} (before the restore${share})`;
     const kind = Local?.Reason === 'release' ? 'snapshot for a release' : 'snapshot';
     return `${dateTime(Time)} (${Local === undefined ? 'backup' : kind}${share})`;
   };

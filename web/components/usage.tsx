@@ -129,7 +129,7 @@ function Charts({ kind, id, range, marks, replicasAt }: UsageProps & { range: Ra
   const { data, error } = useApi(v1(`GET /${kind}s/{id}/usage`, { id, query: { window: seconds } }), { everyMs });
   // In the longer ranges, the last sample is a mean and not the current value.
   const last = name === 'hour' ? data?.Samples.at(-1) : undefined;
-  const chart = (field: 'NanoCPUs' | 'MemoryBytes') => {
+  const chart = (field: 'NanoCPUs' | 'MemoryBytes' | 'DiskBytes') => {
     if (data === undefined) return <Loading error={error} />;
     const { Samples, StepSeconds, Missing } = data;
     const hasChart = Samples.length >= (name === 'hour' ? 2 : 1);
@@ -156,6 +156,14 @@ function Charts({ kind, id, range, marks, replicasAt }: UsageProps & { range: Ra
       <Card title="Memory" aside={last ? bytes(last.MemoryBytes) : resolution}>
         {chart('MemoryBytes')}
       </Card>
+      {kind === 'node' && (
+        <Card
+          title="Fullest disk"
+          aside={last && 'DiskBytes' in last ? `${bytes(last.DiskBytes)} of ${bytes(last.TotalDiskBytes)}` : resolution}
+        >
+          {chart('DiskBytes')}
+        </Card>
+      )}
     </div>
   );
 }

@@ -74,7 +74,7 @@ function WeakNodes() {
   const readyNodes = nodes.filter(({ State }) => State === 'ready').length;
   // A failover finishes after its node is down, so the analysis is repeated when the missing tasks have started.
   const shortServices = services.filter(({ RunningTasks, DesiredTasks }) => RunningTasks < DesiredTasks).length;
-  const { data, error } = useApi(v1('GET /resilience'), {
+  const { data, error } = useApi(v1('GET /resilience', { query: { recent: true } }), {
     everyMs: RESILIENCE_MS,
     version: `${readyNodes} ${services.length} ${shortServices}`,
   });

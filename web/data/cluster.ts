@@ -1,6 +1,7 @@
 // The browser's copy of the cluster, which follows the feed. See docs/reference/api.md.
 import { useSyncExternalStore } from 'react';
 import { followFeed } from '../../src/client/live/feed.ts';
+import { TASK_LEASE_MS } from '../../src/model/wording/index.ts';
 import { messageOf, queries, restartReads, streams, useApi, v1 } from './api.ts';
 import { byName } from './format.ts';
 import type { FeedMessage, FeedObject, NamedSummary, NodeSummary, ServiceSummary, TaskSummary } from './types.ts';
@@ -10,14 +11,25 @@ const STATUS_DELAY_MS = 500;
 let objects = new Map<string, FeedObject>();
 const listeners = new Set<() => void>();
 
-function index() {
-  const byKind = Map.groupBy(objects.values(), ({ Kind }) => Kind);
+/** The nodes stop these services by themselves, and without a quorum they cannot report that. */
+function asStopped(object: FeedObject): FeedObject {
+  if (object.Kind === 'service' && object.StopsWithoutQuorum) return { ...object, RunningTasks: 0, UnreadyTasks: 0 };
+  const service = object.Kind === 'task' ? objects.get(object.ServiceID) : undefined;
+  if (object.Kind !== 'task' || object.State !== 'running' || service?.Kind !== 'service') return object;
+  return service.StopsWithoutQuorum ? { ...object, State: 'shutdown', Message: 'stopped without a quorum' } : object;
+}
+
+/** @param haveLeasesExpired Whether the cluster has had no leader for longer than a task's lease. */
+function index(haveLeasesExpired = false) {
+  const current = haveLeasesExpired ? Array.from(objects.values(), asStopped) : objects.values();
+  const byKind = Map.groupBy(current, ({ Kind }) => Kind);
   const all = <T extends FeedObject>(kind: T['Kind']) => (byKind.get(kind) ?? []) as T[];
   const named = (kind: NamedSummary['Kind']) => all<NamedSummary>(kind).sort(byName);
   const nodes = all<NodeSummary>('node').sort(byName);
   const services = all<ServiceSummary>('service').sort(byName);
   const tasks = all<TaskSummary>('task');
   return {
+    haveLeasesExpired,
     nodes,
     services,
     tasks,
@@ -64,14 +76,23 @@ export function findTask(id: string): TaskSummary | undefined {
 
 /** Follows the feed until `signal` is aborted. Changes become visible at a `sync`, so a partial snapshot never is. */
 export function followCluster(signal: AbortSignal): Promise<void> {
+  let lastLeaderAt = 0;
   return followFeed<FeedMessage>(streams, {
     signal,
     onSync: ({ objects: current, leader, hasChanged }) => {
       objects = current;
       if (cluster.outage) void restartReads();
-      if (hasChanged || cluster.outage || cluster.leader !== leader)
-        publish({ ...(hasChanged && index()), isLoaded: true, leader, outage: undefined });
+      if (leader !== undefined) lastLeaderAt = Date.now();
+      const haveLeasesExpired = Date.now() - lastLeaderAt > TASK_LEASE_MS;
+      const needsIndex = hasChanged || haveLeasesExpired !== cluster.haveLeasesExpired;
+      if (needsIndex || cluster.outage || cluster.leader !== leader)
+        publish({ ...(needsIndex && index(haveLeasesExpired)), isLoaded: true, leader, outage: undefined });
     },
-    onOutage: (error) => publish({ outage: { since: cluster.outage?.since ?? new Date(), reason: messageOf(error) } }),
+    onOutage: (error) => {
+      if (signal.aborted) return;
+      // A manager ends the connections of a user whose roles have changed.
+      void queries.invalidateQueries({ queryKey: ['session'] }, { cancelRefetch: false });
+      publish({ outage: { since: cluster.outage?.since ?? new Date(), reason: messageOf(error) } });
+    },
   });
 }

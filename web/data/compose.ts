@@ -1,22 +1,18 @@
 // The browser translates Compose files with the code of `ruche deploy`, so a manager never parses YAML.
 import {
-  type ClusterValue,
   formatDiagnostic,
-  type KeptVariableFiles,
-  loadProject,
   locateProject,
   type MemoryFile,
   memoryFiles,
-  stackRequestOf,
-  translateProject,
+  type ProjectEdits,
+  type Redeployment,
+  redeploymentOf,
 } from '../../src/compose/index.ts';
 import type { DeployedCheckout } from '../../src/contract/index.ts';
-import { COMMAND } from '../../src/model/commands/names.ts';
 import { send, v1 } from './api.ts';
-import type { StackChange } from './stacks.ts';
+import { fetchPlan, type StackChange } from './stacks.ts';
+import type { Plan } from './types.ts';
 
-/** The directory that the files appear to be in. Its name gives no valid stack name, so the user must choose one. */
-const DIRECTORY = '/';
 const COMPOSE_FILE = 'compose.yaml';
 
 /** A file that the Compose file refers to, such as `.env` or a secret. */
@@ -28,6 +24,16 @@ export interface DraftFile {
   readonly content: string | Uint8Array;
   /** A browser cannot see permissions. A bind mount of a private file becomes a secret instead of a config. */
   readonly isPrivate: boolean;
+  /** Whether it is one of the texts that the running revision has stored. */
+  readonly isStored?: boolean;
+}
+
+/** The options of `ruche deploy` that its messages can ask for. */
+export interface DraftOptions {
+  readonly profiles: string;
+  readonly trust: string;
+  readonly allowsEmptyVolumes: boolean;
+  readonly skipsSnapshots: boolean;
 }
 
 export interface Draft {
@@ -35,104 +41,103 @@ export interface Draft {
   readonly name: string;
   readonly compose: string;
   readonly files: readonly DraftFile[];
+  readonly options: DraftOptions;
+  /** The stored Compose files that the draft has started from, in their order. `compose` is the first one. */
+  readonly storedFiles?: readonly string[];
 }
 
-export interface Translation {
+/** A change that is ready to be applied, with what the user should read first. */
+export interface Proposal {
   readonly change: StackChange;
+  readonly plan: Plan;
   readonly notes: readonly string[];
   readonly warnings: readonly string[];
 }
 
+let lastFileId = 0;
+export const draftFile = (path: string, content: DraftFile['content']): DraftFile => ({
+  id: ++lastFileId,
+  path,
+  content,
+  isPrivate: false,
+});
+
+export const readDeployed = (name: string) => send(v1('GET /stacks/{name}/checkout', { name }));
+const listOf = (text: string) => text.split(/[\s,]+/).filter((item) => item !== '');
+
+/** Returns a draft with the Compose files of the running revision, or an empty one if it has stored none. */
+export function draftOf(name: string, deployed?: DeployedCheckout): Draft {
+  const { ComposeFiles = [], Texts = {}, Profiles = [] } = deployed?.Record?.Project ?? {};
+  const options = { profiles: Profiles.join(', '), trust: '', allowsEmptyVolumes: false, skipsSnapshots: false };
+  const [main] = ComposeFiles;
+  if (main === undefined) return { name, compose: '', files: [], options };
+  const others = Object.entries(Texts).filter(([path]) => path !== main);
+  const files = others.map(([path, text]) => ({ ...draftFile(path, text), isStored: true }));
+  return { name, compose: Texts[main] ?? '', files, options, storedFiles: ComposeFiles };
+}
+
 /** @throws An error whose message has one line for each problem of the files. */
-export async function translateDraft({ name, compose, files: others }: Draft): Promise<Translation> {
-  const entries = new Map<string, MemoryFile>([[COMPOSE_FILE, { content: compose }]]);
-  for (const { path, content, isPrivate } of others) {
+export async function planDraft(draft: Draft, showsValues: boolean): Promise<Proposal> {
+  const { profiles, trust, allowsEmptyVolumes, skipsSnapshots } = draft.options;
+  const { name, edits } = readDraft(draft);
+  const options = { edits: { ...edits, profiles: listOf(profiles) }, trust: listOf(trust) };
+  const { request, ...rest } = redeploymentOf(name, await readDeployed(name), options);
+  const fields = {
+    ...(allowsEmptyVolumes && { AllowsEmptyVolumes: true }),
+    ...(skipsSnapshots && { SkipsSnapshots: true }),
+  };
+  return await propose(name, { ...rest, request: { ...request, ...fields } }, showsValues);
+}
+
+/** Plans the running revision with the variables as they are now. */
+export async function planVariables(name: string): Promise<Proposal> {
+  return await propose(name, redeploymentOf(name, await readDeployed(name)), false);
+}
+
+async function propose(name: string, redeployment: Redeployment, showsValues: boolean): Promise<Proposal> {
+  const { request: body, fileNotes, notes, warnings } = redeployment;
+  const change: StackChange = { name, action: 'deploy', body };
+  const plan = await fetchPlan(change, showsValues);
+  const [ofWarnings, ofNotes] = [true, false].map((isWarning) =>
+    fileNotes.filter(({ level }) => (level === 'warning') === isWarning).map(formatDiagnostic),
+  );
+  return {
+    change,
+    plan: { ...plan, DataWarnings: [...plan.DataWarnings, ...redeployment.risksOf(plan)] },
+    notes: [...(ofNotes ?? []), ...notes],
+    warnings: [...(ofWarnings ?? []), ...warnings],
+  };
+}
+
+function readDraft({ name, compose, files, storedFiles }: Draft): {
+  name: string;
+  edits: Omit<ProjectEdits, 'profiles'>;
+} {
+  const main = storedFiles?.[0] ?? COMPOSE_FILE;
+  const all = new Map<string, MemoryFile>([[main, { content: compose }]]);
+  const storedTexts = new Map(storedFiles ? [[main, compose]] : []);
+  for (const { path, content, isPrivate, isStored } of files) {
     const relative = path.trim().replace(/^(\.\/)+/, '');
     if (relative === '') throw new Error('a file has no path; enter one, or remove the file');
-    if (entries.has(relative)) throw new Error(`two files have the path ${relative}`);
-    entries.set(relative, { content, mode: isPrivate ? 0o600 : 0o644 });
+    if (all.has(relative)) throw new Error(`two files have the path ${relative}`);
+    all.set(relative, { content, mode: isPrivate ? 0o600 : 0o644 });
+    if (isStored && typeof content === 'string') storedTexts.set(relative, content);
   }
-  const files = memoryFiles([...entries].map(([path, file]) => [DIRECTORY + path, file] as const));
-  const request = {
-    files,
+  // The root directory gives no valid stack name, so the user must choose one.
+  const location = locateProject({
+    files: memoryFiles(Array.from(all, ([path, file]) => [`/${path}`, file] as const)),
     variables: new Map(),
-    workingDirectory: DIRECTORY,
+    workingDirectory: '/',
+    composeFiles: storedFiles && [main],
     name: name.trim() || undefined,
-  };
-  const located = locateProject(request).name;
-  const deployed = await send(v1('GET /stacks/{name}/checkout', { name: located }));
-  const { Generation, Values, Templates } = deployed.Variables;
-  const kept = keptVariableFiles(deployed, entries);
-  const project = loadProject({
-    ...request,
-    name: located,
-    storedVariables: clusterValues(Values, Templates),
-    keptVariableFiles: kept,
   });
-  const { stored: Names, withValues: WithValues, files: variableFiles } = project.variableUsage;
-  const KeptPaths = [...kept.keys()]
-    .filter((path) => variableFiles.has(path))
-    .map((path) => path.slice(DIRECTORY.length));
-  const variableNotes = [
-    ...(Names.length === 0 ? [] : [`Variables from "${COMMAND.env}": ${Names.join(', ')}.`]),
-    ...KeptPaths.map((path) => `The variables of the deployed ${path} apply, because you have added no such file.`),
-  ];
-  const incompleteFiles = KeptPaths.filter(
-    (path) =>
-      variableFiles.get(DIRECTORY + path)?.kind === 'service' && !deployed.Record?.CompleteFiles?.includes(path),
-  );
-  const stack = translateProject(project, files);
-  const built = stack.services.find(({ build }) => build !== undefined);
-  if (built !== undefined)
-    throw new Error(
-      `the dashboard cannot build the image of ${built.key}; run "${COMMAND.deploy}", or replace the key "build" with "image"`,
-    );
-  const linesOf = (level: 'info' | 'warning') =>
-    stack.notes.filter((note) => note.level === level).map(formatDiagnostic);
+  const override = location.implicitOverride?.slice(1);
   return {
-    change: {
-      name: stack.name,
-      action: 'deploy',
-      body: {
-        ...stackRequestOf(stack),
-        Variables: { Generation, Names, WithValues },
-        ...(KeptPaths.length > 0 && { KeptPaths, BaseRevision: deployed.Revision }),
-      },
+    name: location.name,
+    edits: {
+      composeFiles: storedFiles?.filter((path) => all.has(path)) ?? (override ? [main, override] : [main]),
+      storedTexts: Object.fromEntries(storedTexts),
+      addedFiles: new Map([...all].filter(([path]) => !storedTexts.has(path))),
     },
-    notes: [...linesOf('info'), ...variableNotes],
-    warnings: [
-      ...linesOf('warning'),
-      ...incompleteFiles.map((path) => `The cluster has only those variables of ${path} that the project used before.`),
-    ],
   };
-}
-
-/** Returns the deployed `.env` and `env_file` files that a draft does not have, by absolute path. */
-function keptVariableFiles(
-  { Record: record }: DeployedCheckout,
-  draft: ReadonlyMap<string, MemoryFile>,
-): KeptVariableFiles {
-  const files = new Map<string, ReadonlyMap<string, ClusterValue>>();
-  for (const [path, values] of Object.entries(record?.VariableFiles ?? {})) {
-    if (draft.has(path) || path.startsWith('../')) continue;
-    const variables = clusterValues(values, record?.VariableTemplates?.[path]);
-    // The user has pasted the Compose file, so the paths of a checkout do not apply.
-    if (path === '.env') variables.delete('COMPOSE_FILE');
-    files.set(DIRECTORY + path, variables);
-  }
-  return files;
-}
-
-/** No author is untrusted, because the project can read nothing but the files of the draft, which the user has supplied for this stack. */
-function clusterValues(
-  values: Readonly<Record<string, string>>,
-  templates: Readonly<Record<string, ClusterValue['template']>> = {},
-): Map<string, ClusterValue> {
-  const templatesByName = new Map(Object.entries(templates));
-  return new Map(
-    Object.entries(values).map(([name, value]) => [
-      name,
-      { value, template: templatesByName.get(name), untrustedAuthors: [] },
-    ]),
-  );
 }

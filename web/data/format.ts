@@ -30,6 +30,15 @@ export function ago(ms: number): string {
 /** Quotes a shell argument, so that a hostile name is harmless in a command that the user copies. */
 export const quote = (word: string) => (/^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`);
 
+/** Splits a command into words by a shell's rules for quotes and backslashes. Returns `undefined` if a quote is not closed. */
+export function splitCommand(text: string): string[] | undefined {
+  const word = /(?:[^\s'"\\]|\\.|'[^']*'|"(?:[^"\\]|\\.)*")+/g;
+  if (text.replace(word, '').trim() !== '') return undefined;
+  const unquote = (_part: string, escaped?: string, single?: string, double = '') =>
+    escaped ?? single ?? double.replace(/\\(["\\$`])/g, '$1');
+  return Array.from(text.matchAll(word), ([each]) => each.replace(/\\(.)|'([^']*)'|"((?:[^"\\]|\\.)*)"/g, unquote));
+}
+
 /** Returns the flags that turn one list of `KEY=VALUE` entries into another, such as `--env-add`. */
 export function changeFlags(name: 'env' | 'label', before: readonly string[], after: readonly string[]): string[] {
   const keyOf = (entry: string) => entry.split('=')[0] ?? '';

@@ -1,5 +1,6 @@
 // Secrets and configs differ only in the names of their fields, and in whether their content can be read.
-import type { Service, ServiceSpec } from './types.ts';
+import { byName } from './format.ts';
+import type { NamedSummary, Service, ServiceSpec } from './types.ts';
 
 export type PayloadKind = 'secret' | 'config';
 
@@ -39,6 +40,28 @@ export async function encode(kind: PayloadKind, content: string | Blob): Promise
 
 /** Returns the text of base64 data, or `undefined` if the data is binary. */
 export function decode(data: string): string | undefined {
-  const text = new TextDecoder().decode(Uint8Array.from(atob(data), (character) => character.charCodeAt(0)));
+  const text = new TextDecoder('utf-8', { ignoreBOM: true }).decode(
+    Uint8Array.from(atob(data), (character) => character.charCodeAt(0)),
+  );
   return text.includes('\ufffd') || text.includes('\0') ? undefined : text;
+}
+
+/** Returns the name that all versions of a secret or config share. */
+export const seriesOf = ({ Name, VersionOf = Name }: NamedSummary): string => VersionOf;
+
+/** Returns the version that services use, or else the newest one. */
+export function currentVersion(
+  kind: PayloadKind,
+  versions: readonly NamedSummary[],
+  services: readonly Service[],
+): NamedSummary | undefined {
+  const newestFirst = versions.toSorted(byName).reverse();
+  return newestFirst.find((version) => usersOf(kind, version, services).length > 0) ?? newestFirst[0];
+}
+
+/** A text field turns each line end into a line feed. This gives an edited text the line ends of the original again. */
+export function withLineEndsOf(original: string, text: string): string {
+  if (text === original) return text;
+  const usesCrLf = original.includes('\r\n') && !/(^|[^\r])\n/.test(original);
+  return usesCrLf ? text.replaceAll(/\r?\n/g, '\r\n') : text;
 }

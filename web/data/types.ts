@@ -10,6 +10,7 @@ export type { Encodable, RequestOf } from '../../src/contract/operations.ts';
 export type * from '../../src/contract/protection.ts';
 export type * from '../../src/contract/recovery.ts';
 export type { QueryOf } from '../../src/contract/request.ts';
+export type * from '../../src/contract/stack-operations.ts';
 export type * from '../../src/contract/stacks.ts';
 export type * from '../../src/contract/volumes.ts';
 export type * from '../../src/lab/dashboard/lab-info.ts';

@@ -37,7 +37,7 @@ export function isSnapshotOf(
   return !isOfOther && (Volume === record.Name || isDumpOfWriter);
 }
 
-/** Returns the snapshots that were taken together with `snapshot`, of the other volumes of the replicas that write to `record`. */
+/** Returns the snapshots that were taken together with `snapshot`, of the other volumes of its replicas and of its stack on that node. */
 export function siblingsOf(
   record: VolumeRecordInfo,
   snapshot: BackupSnapshot,
@@ -49,8 +49,11 @@ export function siblingsOf(
     ({ Kind, Time, NodeID, Local }) =>
       Kind === 'files' && Time === snapshot.Time && NodeID === snapshot.NodeID && !Local === !snapshot.Local,
   );
+  const belongsWith = ({ Stack, NodeID, Replicas }: VolumeRecordInfo) =>
+    Replicas.some((replica) => record.Replicas.includes(replica)) ||
+    (Stack !== undefined && Stack === record.Stack && NodeID === record.NodeID);
   return records
-    .filter(({ ID, Replicas }) => ID !== record.ID && Replicas.some((replica) => record.Replicas.includes(replica)))
+    .filter((other) => other.ID !== record.ID && belongsWith(other))
     .flatMap(({ ID }) => simultaneous.find(({ VolumeIDs }) => VolumeIDs?.includes(ID)) ?? []);
 }
 
@@ -71,6 +74,8 @@ export interface Instant {
   readonly snapshots: readonly [BackupSnapshot, ...BackupSnapshot[]];
   /** The IDs of the volume records that it covers. */
   readonly volumeIds: ReadonlySet<string>;
+  /** The time at which a restore or an import replaced this data, if one did. */
+  readonly replacedAt?: string;
 }
 
 /** Returns the times to which some volumes can be restored, newest first. The trash and the copies on standbys are left out. */
@@ -79,7 +84,7 @@ export function instantsOf(records: readonly VolumeRecordInfo[], all: readonly B
   const restorable = new Set(records.filter(({ IsReplicated }) => !IsReplicated).map(({ ID }) => ID));
   const recordOf = ({ VolumeIDs = [] }: BackupSnapshot) => VolumeIDs.find((id) => restorable.has(id));
   const isInHistory = ({ Kind, Local }: BackupSnapshot) =>
-    Kind === 'files' && Local?.TrashedAt === undefined && !Local?.IsStandbyCopy;
+    Kind === 'files' && Local?.TrashedAt === undefined && !Local?.IsStandbyCopy && Local?.Reason !== 'before-restore';
   const usable = all.filter((snapshot) => isInHistory(snapshot) && recordOf(snapshot) !== undefined);
   const byInstant = Map.groupBy(usable, ({ Time, NodeID, Local }) => `${Time} ${NodeID} ${Local ? 'local' : 'backup'}`);
   const instants = [...byInstant].flatMap(([id, taken]): Instant | [] => {
@@ -89,4 +94,25 @@ export function instantsOf(records: readonly VolumeRecordInfo[], all: readonly B
     return first === undefined ? [] : { id, snapshots: [first, ...others], volumeIds: new Set(byRecord.keys()) };
   });
   return instants.sort((a, b) => Date.parse(b.snapshots[0].Time) - Date.parse(a.snapshots[0].Time));
+}
+
+/** Returns what each restore has replaced in some volumes, newest first. The volumes of one restore get branches with the same time. */
+export function replacedStatesOf(records: readonly VolumeRecordInfo[], all: readonly BackupSnapshot[]): Instant[] {
+  const entries = records.flatMap(({ ID, Stack, Branches = [] }) =>
+    Branches.flatMap(({ Generation, At }) => {
+      const ofGeneration = all.filter(
+        ({ VolumeIDs, Local }) => VolumeIDs?.includes(ID) && Local?.Generation === Generation - 1,
+      );
+      const withReason = (reason: string) =>
+        ofGeneration.findLast(({ Local }) => Local?.Reason === reason && !Local.IsStandbyCopy);
+      const copy = withReason('replaced') ?? withReason('before-restore');
+      return copy === undefined ? [] : { key: `${Stack} ${copy.NodeID} ${At}`, At, ID, copy };
+    }),
+  );
+  const states = [...Map.groupBy(entries, ({ key }) => key)].flatMap(([id, [first, ...others]]): Instant | [] => {
+    if (first === undefined) return [];
+    const volumeIds = new Set([first, ...others].map(({ ID }) => ID));
+    return { id, snapshots: [first.copy, ...others.map(({ copy }) => copy)], volumeIds, replacedAt: first.At };
+  });
+  return states.sort((a, b) => Date.parse(b.replacedAt ?? '') - Date.parse(a.replacedAt ?? ''));
 }

@@ -1,23 +1,39 @@
-import { useMutation } from '@tanstack/react-query';
+import { useMutation, useQuery } from '@tanstack/react-query';
 import { useEffect, useId, useRef, useState } from 'react';
-import { useLocation } from 'wouter';
-import { planObstacle, planRisks } from '../../src/contract/wording/stacks.ts';
 import { Card, Empty, Failure, Loading, Notice, Page, useParam } from '../components/basics.tsx';
+import { CodeEditor } from '../components/code-editor.tsx';
 import { Checkbox, Field } from '../components/fields.tsx';
 import { Icon } from '../components/icon.tsx';
-import { Notices, PlanDetails } from '../components/plan.tsx';
+import { Review } from '../components/proposal.tsx';
 import { useCluster } from '../data/cluster.ts';
-import { type Draft, type DraftFile, type Translation, translateDraft } from '../data/compose.ts';
+import {
+  type Draft,
+  type DraftFile,
+  type DraftOptions,
+  draftFile,
+  draftOf,
+  planDraft,
+  readDeployed,
+} from '../data/compose.ts';
 import { bytes } from '../data/format.ts';
 import { denial } from '../data/session.ts';
-import { applyPlan, fetchPlan, hasWork, stackHref } from '../data/stacks.ts';
 import type { Plan } from '../data/types.ts';
 
 const EXAMPLE = 'services:\n  web:\n    image: nginx\n    ports: ["8080:80"]\n';
 
-/** The drafts of this tab by stack name. They can contain secrets, so they are only kept in memory. */
+/** The drafts of this tab that have not been deployed, by stack name. They can contain secrets, so they are only kept in memory. */
 const drafts = new Map<string, Draft>();
-let nextFileId = 0;
+/** The last draft that this tab has deployed to each stack. */
+const submitted = new Map<string, { readonly draft: Draft; readonly revision: number }>();
+
+/** A submitted draft is used only if its revision has failed, and nobody has deployed another one since. */
+async function initialDraft(name: string): Promise<Draft> {
+  const unfinished = drafts.get(name);
+  if (unfinished !== undefined || name === '') return unfinished ?? draftOf(name);
+  const deployed = await readDeployed(name);
+  const last = submitted.get(name);
+  return last !== undefined && last.revision > deployed.Revision ? last.draft : draftOf(name, deployed);
+}
 
 export default function Deploy() {
   const [name] = useParam('name');
@@ -26,22 +42,27 @@ export default function Deploy() {
       {denial.create() ? (
         <Empty title="You may not deploy">{denial.create()}</Empty>
       ) : (
-        <DeployForm key={name} initialName={name} />
+        <LoadedForm key={name} name={name} />
       )}
     </Page>
   );
 }
 
-function DeployForm({ initialName }: { initialName: string }) {
-  const [draft, setDraft] = useState<Draft>(drafts.get(initialName) ?? { name: initialName, compose: '', files: [] });
-  const [showsValues, setShowsValues] = useState(false);
-  const planning = useMutation({
-    mutationFn: async () => {
-      const translation = await translateDraft(draft);
-      return { translation, plan: await fetchPlan(translation.change, showsValues) };
-    },
+/** Starts with the files of the stack's running revision, unless the user has a draft. */
+function LoadedForm({ name }: { name: string }) {
+  const { data, error } = useQuery({
+    queryKey: ['draft', name],
+    queryFn: () => initialDraft(name),
+    staleTime: Number.POSITIVE_INFINITY,
     gcTime: 0,
   });
+  return data ? <DeployForm initialName={name} initial={data} /> : <Loading error={error} />;
+}
+
+function DeployForm({ initialName, initial }: { initialName: string; initial: Draft }) {
+  const [draft, setDraft] = useState(initial);
+  const [showsValues, setShowsValues] = useState(false);
+  const planning = useMutation({ mutationFn: () => planDraft(draft, showsValues), gcTime: 0 });
   // An edit discards the plan, also one that is still on its way, so the button never deploys older text.
   const edit = (change: Partial<Draft>) => {
     const next = { ...draft, ...change };
@@ -49,9 +70,10 @@ function DeployForm({ initialName }: { initialName: string }) {
     setDraft(next);
     planning.reset();
   };
-  const keepDraft = (stack: string) => {
+  // A failed release must not lose the text. After a successful one, the page has the revision's files anyway.
+  const keepDraft = ({ Stack, Revision }: Plan) => {
     drafts.delete(initialName);
-    drafts.set(stack, { ...draft, name: stack });
+    submitted.set(Stack, { draft: { ...draft, name: Stack }, revision: Revision });
   };
   const editorId = useId();
   const columns = useRef<HTMLDivElement>(null);
@@ -71,7 +93,7 @@ function DeployForm({ initialName }: { initialName: string }) {
       >
         <Field
           label="Stack name"
-          hint="The default is the key “name” of the file."
+          hint="As with --name. The default is the key “name” of the file."
           value={draft.name}
           required={!/^\W*name\W*:/m.test(draft.compose)}
           suggestions={useCluster().stacks.filter((stack) => !denial.operate(stack))}
@@ -79,18 +101,23 @@ function DeployForm({ initialName }: { initialName: string }) {
         />
         <div className="field">
           <label htmlFor={editorId}>Compose file</label>
-          <textarea
+          <CodeEditor
             id={editorId}
-            className="editor"
             rows={20}
             required
-            spellCheck={false}
             placeholder={EXAMPLE}
             value={draft.compose}
-            onChange={(event) => edit({ compose: event.target.value })}
+            onChange={(compose) => edit({ compose })}
           />
+          {draft.storedFiles && (
+            <small>
+              This is {draft.storedFiles[0]} of the running revision. Its images, secrets and other files stay, unless
+              you add new ones.
+            </small>
+          )}
         </div>
         <Files files={draft.files} onChange={(files) => edit({ files })} />
+        <Options options={draft.options} onChange={(change) => edit({ options: { ...draft.options, ...change } })} />
         <div className="row spread">
           <Checkbox
             label="Show the values of variables in the plan"
@@ -113,74 +140,45 @@ function DeployForm({ initialName }: { initialName: string }) {
             <pre>{planning.error.message}</pre>
           </Notice>
         )}
-        {planning.data && <Review {...planning.data} onStarted={keepDraft} />}
+        {planning.data && <Review proposal={planning.data} onStarted={() => keepDraft(planning.data.plan)} />}
       </Card>
     </div>
   );
 }
 
-function Review({
-  translation: { change, notes, warnings },
-  plan,
-  onStarted,
-}: {
-  translation: Translation;
-  plan: Plan;
-  onStarted: (stack: string) => void;
-}) {
-  const [, navigate] = useLocation();
-  const { mutate, error, isPending } = useMutation({
-    mutationFn: () => applyPlan(change, plan),
-    onSuccess: () => {
-      onStarted(plan.Stack);
-      navigate(`${stackHref(plan.Stack)}/deployments`);
-    },
-    gcTime: 0,
-  });
-  const risks = planRisks(plan);
+/** Each label has the name of its option, because the messages about a deployment use those. */
+function Options({ options, onChange }: { options: DraftOptions; onChange: (change: Partial<DraftOptions>) => void }) {
   return (
-    <>
-      <PlanDetails plan={plan} />
-      <Notices tone="warn" texts={warnings} />
-      {notes.length > 0 && (
-        <details>
-          <summary>How the file was translated</summary>
-          <ul className="notes muted">
-            {[...new Set(notes)].map((note) => (
-              <li key={note}>{note}</li>
-            ))}
-          </ul>
-        </details>
-      )}
-      <Failure error={error} />
-      {hasWork(plan) && (
-        <div className="row spread">
-          <strong>{risks.length > 0 && `This plan ${risks.join(' and ')}.`}</strong>
-          <button
-            type="button"
-            className={risks.length > 0 ? 'danger' : 'primary'}
-            disabled={isPending || planObstacle(plan) !== undefined}
-            onClick={() => mutate()}
-          >
-            {isPending && <Icon name="busy" />}
-            {plan.Unchanged ? 'Update the labels' : `Deploy revision ${plan.Revision}`}
-          </button>
+    <details>
+      <summary>Options</summary>
+      <div className="stack">
+        <div className="fields">
+          <Field
+            label="Profiles (--profile)"
+            value={options.profiles}
+            onChange={(profiles) => onChange({ profiles })}
+          />
+          <Field label="Trusted users (--trust)" value={options.trust} onChange={(trust) => onChange({ trust })} />
         </div>
-      )}
-    </>
+        <Checkbox
+          label="Create volumes even if a node does not respond (--allow-empty-volumes)"
+          checked={options.allowsEmptyVolumes}
+          onChange={(allowsEmptyVolumes) => onChange({ allowsEmptyVolumes })}
+        />
+        <Checkbox
+          label="Take no snapshots first (--no-snapshot)"
+          checked={options.skipsSnapshots}
+          onChange={(skipsSnapshots) => onChange({ skipsSnapshots })}
+        />
+      </div>
+    </details>
   );
 }
 
 function Files({ files, onChange }: { files: readonly DraftFile[]; onChange: (files: DraftFile[]) => void }) {
-  const newFile = (path: string, content: DraftFile['content']) => ({
-    id: nextFileId++,
-    path,
-    content,
-    isPrivate: false,
-  });
   const reading = useMutation({
     mutationFn: (chosen: File[]) =>
-      Promise.all(chosen.map(async (file) => newFile(file.name, new Uint8Array(await file.arrayBuffer())))),
+      Promise.all(chosen.map(async (file) => draftFile(file.name, new Uint8Array(await file.arrayBuffer())))),
     onSuccess: (added) => onChange([...files, ...added]),
     gcTime: 0,
   });
@@ -196,7 +194,7 @@ function Files({ files, onChange }: { files: readonly DraftFile[]; onChange: (fi
       ))}
       <div className="field">
         <div className="row">
-          <button type="button" onClick={() => onChange([...files, newFile('', '')])}>
+          <button type="button" onClick={() => onChange([...files, draftFile('', '')])}>
             Add a file
           </button>
           <input
@@ -229,14 +227,7 @@ function FileFields({
     <fieldset className="field" aria-label={`File ${path}`}>
       <Field label="Path" required value={path} onChange={(value) => onChange({ path: value })} />
       {typeof content === 'string' ? (
-        <textarea
-          className="editor"
-          aria-label="Content"
-          rows={3}
-          spellCheck={false}
-          value={content}
-          onChange={(event) => onChange({ content: event.target.value })}
-        />
+        <CodeEditor aria-label="Content" rows={3} value={content} onChange={(text) => onChange({ content: text })} />
       ) : (
         <small>{bytes(content.length)} from this computer</small>
       )}

@@ -73,7 +73,7 @@ function Actions({ name }: { name: string }) {
         <Confirm
           verb="Send"
           command={commandLine(COMMAND.notifyTest, name)}
-          run={() => send(v1('POST /destinations/{id}/test', { id: name }))}
+          run={() => send(v1('POST /destinations/{id}/test', { id: name })).finally(refresh(DESTINATIONS))}
           result={({ Node }) => (
             <Notice tone="good">
               {name} accepted a test from {Node}.

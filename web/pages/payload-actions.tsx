@@ -7,7 +7,7 @@ import { OperationResult } from '../components/operations.tsx';
 import { Notices } from '../components/plan.tsx';
 import { post, send, v1 } from '../data/api.ts';
 import { quote } from '../data/format.ts';
-import { decode, encode, type PayloadKind, referencesTo } from '../data/payloads.ts';
+import { decode, encode, type PayloadKind, referencesTo, withLineEndsOf } from '../data/payloads.ts';
 import type { Config, NamedSummary, Service } from '../data/types.ts';
 
 function useContent(kind: PayloadKind, initial = '') {
@@ -36,7 +36,7 @@ function useContent(kind: PayloadKind, initial = '') {
       </div>
     </div>
   );
-  const data = () => encode(kind, file ?? text);
+  const data = () => encode(kind, file ?? withLineEndsOf(initial, text));
   const fileName = quote(file?.name ?? 'FILE');
   return {
     fields,

@@ -1,4 +1,4 @@
-import { useLocation } from 'wouter';
+import { Link, useLocation } from 'wouter';
 import { COMMAND, commandLine } from '../../src/model/commands/names.ts';
 import { Action, Confirm } from '../components/action.tsx';
 import {
@@ -14,12 +14,21 @@ import {
   Search,
   Table,
   useMatcher,
+  useParam,
 } from '../components/basics.tsx';
 import { ServiceLink, UsedBy } from '../components/objects.tsx';
 import { remove, useApi } from '../data/api.ts';
 import { useCluster } from '../data/cluster.ts';
 import { count, sentence } from '../data/format.ts';
-import { decode, type PayloadKind, referencesTo, routeLabels, usersOf } from '../data/payloads.ts';
+import {
+  currentVersion,
+  decode,
+  type PayloadKind,
+  referencesTo,
+  routeLabels,
+  seriesOf,
+  usersOf,
+} from '../data/payloads.ts';
 import { denial } from '../data/session.ts';
 import { useSpecs, versionOf } from '../data/specs.ts';
 import { serviceState } from '../data/states.ts';
@@ -38,7 +47,12 @@ export function Payloads({ kind }: { kind: PayloadKind }) {
   const details = useApi<Config[]>(`/${kind}s`, { version: versionOf(all) });
   const created = new Map<string, string>(details.data?.map(({ ID, CreatedAt }) => [ID, CreatedAt]));
   const matches = useMatcher();
-  const rows = all.filter(({ Name, Stack = '' }) => [Name, Stack].some(matches));
+  const rows = Array.from(Map.groupBy(all, seriesOf))
+    .flatMap(([series, versions]) => {
+      const current = currentVersion(kind, versions, services ?? []);
+      return current === undefined ? [] : { ...current, series, versions };
+    })
+    .filter(({ Name, Stack = '' }) => [Name, Stack].some(matches));
   return (
     <Page
       title={`${sentence(kind)}s`}
@@ -69,9 +83,12 @@ export function Payloads({ kind }: { kind: PayloadKind }) {
               rows={rows}
               empty={`No ${kind}s match.`}
               columns={{
-                Name: ({ Name }) => <NameLink kind={kind} name={Name} />,
+                Name: ({ series }) => <NameLink kind={kind} name={series} />,
+                Versions: ({ versions }) => versions.length,
                 Stack: ({ Stack }) => (Stack ? <StackLink name={Stack} /> : '–'),
-                'Used by': (payload) => <UsedBy services={usersOf(kind, payload, services)} />,
+                'Used by': ({ versions }) => (
+                  <UsedBy services={[...new Set(versions.flatMap((each) => usersOf(kind, each, services)))]} />
+                ),
                 Created: ({ ID }) => {
                   const time = created.get(ID);
                   return time && <Ago time={time} />;
@@ -86,12 +103,54 @@ export function Payloads({ kind }: { kind: PayloadKind }) {
 }
 
 export function PayloadPage({ kind, name }: { kind: PayloadKind; name: string }) {
-  const found = useCluster().named[kind].find(({ Name }) => Name === name);
-  return found ? <Payload kind={kind} summary={found} /> : <NotFound what={kind} />;
+  const all = useCluster().named[kind];
+  const specs = useSpecs();
+  const [chosen] = useParam('version');
+  const named = all.find((payload) => payload.Name === name || seriesOf(payload) === name);
+  if (named === undefined) return <NotFound what={kind} />;
+  const versions = all.filter((payload) => seriesOf(payload) === seriesOf(named));
+  const current = specs.data && currentVersion(kind, versions, specs.data);
+  if (current === undefined) return <Loading error={specs.error} />;
+  const summary = versions.find(({ ID }) => ID === chosen) ?? current;
+  return <Payload kind={kind} summary={summary} current={current} versions={versions} />;
 }
 
-function Payload({ kind, summary }: { kind: PayloadKind; summary: NamedSummary }) {
+interface VersionsProps {
+  kind: PayloadKind;
+  /** The version that the page shows. */
+  summary: NamedSummary;
+  current: NamedSummary;
+  versions: readonly NamedSummary[];
+}
+
+function Versions({ kind, summary, current, versions }: VersionsProps) {
+  return (
+    <Card title="Versions">
+      <Table
+        rows={versions.toReversed()}
+        empty=""
+        columns={{
+          Version: ({ ID, Name }) => (
+            <Link
+              className="name"
+              href={`/${kind}s/${seriesOf(current)}?version=${ID}`}
+              aria-current={ID === summary.ID}
+            >
+              {Name}
+            </Link>
+          ),
+          State: ({ ID }) =>
+            ID === current.ID ? <Badge tone="good" label="Current" /> : <Badge tone="idle" label="Earlier" />,
+        }}
+      />
+    </Card>
+  );
+}
+
+function Payload(props: VersionsProps) {
+  const { kind, summary, current, versions } = props;
   const { ID, Name, Stack, Version } = summary;
+  const series = seriesOf(summary);
   const [, navigate] = useLocation();
   const { serviceById } = useCluster();
   const specs = useSpecs();
@@ -114,7 +173,8 @@ function Payload({ kind, summary }: { kind: PayloadKind; summary: NamedSummary }
         : denied;
   return (
     <Page
-      title={Name}
+      title={series}
+      {...(ID !== current.ID && { state: { tone: 'idle', label: `Earlier version ${Name}` } as const })}
       about={
         <>
           {sentence(kind)}{' '}
@@ -128,7 +188,13 @@ function Payload({ kind, summary }: { kind: PayloadKind; summary: NamedSummary }
       }
       actions={
         <>
-          <Action label="Rotate" subject={Name} kind="primary" denied={denied}>
+          <Action
+            label="Rotate"
+            subject={series}
+            kind="primary"
+            denied={denied ?? (ID === current.ID ? undefined : 'This is an earlier version. Open the current one.')}
+            outlivesButton
+          >
             <RotatePayload kind={kind} old={summary} spec={data.Spec} users={users} />
           </Action>
           <Action
@@ -179,6 +245,7 @@ function Payload({ kind, summary }: { kind: PayloadKind; summary: NamedSummary }
       <Card title="Content" aside={data.Spec.Templating?.Name && 'Rendered as a template for each task'}>
         {text === undefined ? <p className="muted">{withheld}</p> : <pre>{text}</pre>}
       </Card>
+      {versions.length > 1 && <Versions {...props} />}
     </Page>
   );
 }

@@ -20,7 +20,7 @@ import { denial } from '../data/session.ts';
 import { acceptsTerminal, isActive, serviceState, taskName, taskState } from '../data/states.ts';
 import type { Service, ServiceSummary } from '../data/types.ts';
 import { ServiceActions } from './service-actions.tsx';
-import { portsOf, StackLink } from './services.tsx';
+import { Ports, StackLink } from './services.tsx';
 
 const Terminal = lazy(() => import('../components/terminal.tsx'));
 const MAX_EVENTS = 500;
@@ -68,7 +68,7 @@ export function ServicePage({ name, tab }: { name: string; tab: string | undefin
                 <Stat label="Image" value={shortImage(service.Image)}>
                   {service.Image.split('/').slice(0, -1).join('/')}
                 </Stat>
-                <Stat label="Published ports" value={portsOf(service) || 'None'} />
+                <Stat label="Published ports" value={service.Ports.length > 0 ? <Ports service={service} /> : 'None'} />
               </div>
               {Rollout && (
                 <div className="card">

@@ -1,6 +1,6 @@
 import { Link } from 'wouter';
 import { COMMAND } from '../../src/model/commands/names.ts';
-import { Badge, Bar, Blank, Card, Page, Search, Table, useMatcher } from '../components/basics.tsx';
+import { Badge, Bar, Blank, Card, DeployLink, Page, Search, Table, useMatcher } from '../components/basics.tsx';
 import { ServiceLink } from '../components/objects.tsx';
 import { USAGE_MS, useApi, v1 } from '../data/api.ts';
 import { useCluster } from '../data/cluster.ts';
@@ -8,11 +8,34 @@ import { bytes, cores, count, shortImage } from '../data/format.ts';
 import { serviceState } from '../data/states.ts';
 import type { ServiceSummary } from '../data/types.ts';
 
-export const portsOf = ({ Ports }: ServiceSummary) =>
-  Ports.flatMap(({ Addresses, PublishedPort, TargetPort, Protocol }) => {
+/** Lists the published ports. One that every node has on all its addresses links to this manager's. */
+export function Ports({ service }: { service: ServiceSummary }) {
+  const entries = service.Ports.flatMap(({ Addresses, PublishedPort, TargetPort, Protocol, PublishMode }) => {
     const mapping = `${PublishedPort || '*'}:${TargetPort}/${Protocol}`;
-    return Addresses?.map((address) => `${address}:${mapping}`) ?? mapping;
-  }).join(', ');
+    const isReachable = Protocol === 'tcp' && PublishedPort > 0 && PublishMode === 'ingress';
+    const href = isReachable
+      ? `${TargetPort === 443 ? 'https' : 'http'}://${location.hostname}:${PublishedPort}/`
+      : undefined;
+    return (
+      Addresses?.map((address) => ({ text: `${address}:${mapping}`, href: undefined })) ?? [{ text: mapping, href }]
+    );
+  });
+  return (
+    <span className="names">
+      {entries.map(({ text, href }) => (
+        <code key={text}>
+          {href ? (
+            <a className="name" href={href} target="_blank" rel="noreferrer">
+              {text}
+            </a>
+          ) : (
+            text
+          )}
+        </code>
+      ))}
+    </span>
+  );
+}
 
 export function StackLink({ name }: { name: string }) {
   return (
@@ -24,12 +47,9 @@ export function StackLink({ name }: { name: string }) {
 
 export function NoServices() {
   return (
-    <Blank
-      icon="services"
-      title="No services yet"
-      command={`${COMMAND.dockerServiceCreate} --name web --replicas 3 nginx`}
-    >
-      Create one, and it appears here at once.
+    <Blank icon="services" title="No services yet" command={COMMAND.deploy}>
+      Paste a Compose file, or run this command in its directory.
+      <DeployLink />
     </Blank>
   );
 }
@@ -71,7 +91,7 @@ export function ServiceTable({ services }: { services: readonly ServiceSummary[]
             </span>
           ),
           Image: ({ Image }) => <code title={Image}>{shortImage(Image)}</code>,
-          Ports: (service) => (service.Ports.length > 0 ? <code>{portsOf(service)}</code> : '–'),
+          Ports: (service) => (service.Ports.length > 0 ? <Ports service={service} /> : '–'),
           Usage: ({ ID }) => {
             const sample = samples.get(ID);
             return sample ? (

@@ -6,7 +6,7 @@ import { Deployments } from '../components/deployments.tsx';
 import { Timeline } from '../components/history.tsx';
 import { Icon } from '../components/icon.tsx';
 import { Logs, Tasks } from '../components/objects.tsx';
-import { RemoveStack } from '../components/operations.tsx';
+import { BringBackStack, RemoveStack, RestartStack, StackOperations } from '../components/operations.tsx';
 import { DataCard } from '../components/protection.tsx';
 import { Findings } from '../components/remedies.tsx';
 import { Traffic } from '../components/traffic.tsx';
@@ -31,7 +31,7 @@ export function Stacks() {
       {data === undefined && <Loading error={error} />}
       {data?.length === 0 && (
         <Blank icon="stack" title="No stacks yet" command={COMMAND.deploy}>
-          Paste a Compose file here, or run this command in its directory.
+          Paste a Compose file, or run this command in its directory.
         </Blank>
       )}
       {data !== undefined && data.length > 0 && (
@@ -84,6 +84,8 @@ export function StackPage({ name, tab }: { name: string; tab: string | undefined
         !denial.operate(stack) && (
           <>
             <UndoActions stack={stack} latest={latest} />
+            {services.length > 0 && <RestartStack name={stack} services={services} />}
+            {services.length === 0 && <BringBackStack name={stack} />}
             <RemoveStack name={stack} />
             <Link className="button" href={`/deploy?name=${encodeURIComponent(stack)}`}>
               Deploy a new revision
@@ -99,6 +101,7 @@ export function StackPage({ name, tab }: { name: string; tab: string | undefined
           services: (
             <>
               <StackFindings stack={stack} />
+              <StackOperations stack={stack} />
               <ServiceTable services={services} />
               <DataCard includes={({ Stack }) => Stack === stack} />
               <Traffic subject={{ stack }} services={services} />
@@ -109,13 +112,16 @@ export function StackPage({ name, tab }: { name: string; tab: string | undefined
           ...(parentStackOf(stack) === undefined && { variables: <Variables stack={stack} /> }),
           history: <Timeline filter={{ stack }} args={['--stack', stack]} />,
           tasks: <Tasks tasks={cluster.tasks.filter(({ Stack }) => Stack === stack)} />,
-          logs: (
-            <Logs
-              name={stack}
-              scope={{ services: services.map(({ ID }) => ID) }}
-              command={`${COMMAND.dockerStackServices} -q ${quote(stack)} | xargs -n1 -P0 ${COMMAND.dockerServiceLogs} -f`}
-            />
-          ),
+          logs:
+            services.length === 0 ? (
+              <p className="empty">The stack has no services, so it has no logs to follow.</p>
+            ) : (
+              <Logs
+                name={stack}
+                scope={{ services: services.map(({ ID }) => ID) }}
+                command={`${COMMAND.dockerStackServices} -q ${quote(stack)} | xargs -n1 -P0 ${COMMAND.dockerServiceLogs} -f`}
+              />
+            ),
         }}
       />
     </Page>

@@ -17,6 +17,7 @@ import {
 } from '../components/basics.tsx';
 import { Checkbox, Field, Select } from '../components/fields.tsx';
 import { CREDENTIALS, refresh, send, USERS, useApi, v1 } from '../data/api.ts';
+import { useCluster } from '../data/cluster.ts';
 import { byName, count, dateTime, quote, sentence } from '../data/format.ts';
 import { currentSession } from '../data/session.ts';
 import type { CredentialInfo, UserInfo } from '../data/types.ts';
@@ -118,15 +119,37 @@ function OwnerField(props: { value: string; onChange: (name: string) => void }) 
   );
 }
 
+/** Returns the privileges for the domains and the published ports that a stack has now. */
+function useNeededPrivileges(stack: string): string[] {
+  const { services } = useCluster();
+  const routes = useApi(v1('GET /ingress')).data?.Routes ?? [];
+  const hosts = routes.filter(({ Stack }) => Stack === stack).map(({ Host }) => `host:${Host}`);
+  const ports = services.filter(({ Stack }) => Stack === stack).flatMap(({ Ports }) => Ports);
+  return [...new Set([...hosts, ...ports.map(({ PublishedPort }) => `port:${PublishedPort}`)])];
+}
+
 function CreateToken({ owner }: { owner: UserInfo | undefined }) {
   const [Name, setName] = useState('');
   const [User, setUser] = useState(owner?.Name ?? '');
   const [days, setDays] = useState('30');
   const [stack, setStack] = useState('');
   const [isReadOnly, setReadOnly] = useState(false);
-  const limits = { ...(stack !== '' && { Stack: stack }), ...(isReadOnly && { ReadOnly: true }) };
+  const [typedPrivileges, setPrivileges] = useState<string>();
+  const needed = useNeededPrivileges(stack);
+  const privileges = typedPrivileges ?? needed.join(', ');
+  const hasPrivileges = stack !== '' && !isReadOnly;
+  const Allow = hasPrivileges ? privileges.split(',').flatMap((each) => each.trim() || []) : [];
+  const limits = {
+    ...(stack !== '' && { Stack: stack }),
+    ...(isReadOnly && { ReadOnly: true }),
+    ...(Allow.length > 0 && { Allow }),
+  };
   const Scope = stack !== '' || isReadOnly ? limits : undefined;
-  const limitFlags = `${stack === '' ? '' : ` --stack ${quote(stack)}`}${isReadOnly ? ' --read-only' : ''}`;
+  const limitFlags = [
+    stack && ` --stack ${quote(stack)}`,
+    isReadOnly ? ' --read-only' : '',
+    ...Allow.map((privilege) => ` --allow ${quote(privilege)}`),
+  ].join('');
   return (
     <Confirm
       verb="Create"
@@ -148,8 +171,23 @@ function CreateToken({ owner }: { owner: UserInfo | undefined }) {
         <Field label="Name" required value={Name} onChange={setName} />
         {!owner && <OwnerField value={User} onChange={setUser} />}
         <Field label="Lifetime in days" type="number" min={1} max={366} required value={days} onChange={setDays} />
-        <Field label="Limit to a stack" placeholder="All stacks of the owner" value={stack} onChange={setStack} />
+        <Field
+          label="Limit to a stack"
+          placeholder="All stacks of the owner"
+          suggestions={useCluster().stacks}
+          value={stack}
+          onChange={setStack}
+        />
       </div>
+      {hasPrivileges && (
+        <Field
+          label="Privileges"
+          placeholder="Those of the owner"
+          hint="A deployment needs one for each domain and port of the stack. Separate them with commas."
+          value={privileges}
+          onChange={setPrivileges}
+        />
+      )}
       <Checkbox label="Read-only" checked={isReadOnly} onChange={setReadOnly} />
     </Confirm>
   );

@@ -2,7 +2,7 @@ import { useState } from 'react';
 import { useLocation } from 'wouter';
 import { COMMAND, commandLine } from '../../src/model/commands/names.ts';
 import { Action, Confirm } from '../components/action.tsx';
-import { Field, Select } from '../components/fields.tsx';
+import { Checkbox, Field, Select } from '../components/fields.tsx';
 import { Icon } from '../components/icon.tsx';
 import { CREDENTIALS, refresh, send, USERS, v1 } from '../data/api.ts';
 import { useCluster } from '../data/cluster.ts';
@@ -35,6 +35,9 @@ const grantCommands = (name: string, grants: readonly Grant[]) =>
 function useGrants(initial: readonly Grant[], minimum: number) {
   const { stacks } = useCluster();
   const [rows, setRows] = useState(initial);
+  const [isAcceptedForAll, setAcceptedForAll] = useState(false);
+  const operatesAll = ({ Role, Stack }: Grant) => Role === 'operator' && !Stack;
+  const needsAnswer = rows.some(operatesAll) && !initial.some(operatesAll);
   const Grants = rows.map(({ Role, Stack, PreviewsOnly, Allow = [] }) => ({
     Role,
     ...(Role !== 'admin' && Stack && { Stack }),
@@ -94,15 +97,22 @@ function useGrants(initial: readonly Grant[], minimum: number) {
           Add a role
         </button>
       </div>
+      {needsAnswer && (
+        <Checkbox
+          label="No stack is named. Let this user operate all stacks."
+          checked={isAcceptedForAll}
+          onChange={setAcceptedForAll}
+        />
+      )}
     </div>
   );
-  return { Grants, fields };
+  return { Grants, fields, isIncomplete: needsAnswer && !isAcceptedForAll };
 }
 
 export function CreateUser() {
   const [Name, setName] = useState('');
   const [Password, setPassword] = useState('');
-  const { Grants, fields } = useGrants([{ Role: 'viewer' }], 1);
+  const { Grants, fields, isIncomplete } = useGrants([{ Role: 'viewer' }], 1);
   const name = quote(Name || 'NAME');
   const commands = [
     `${COMMAND.userCreate} ${name} ${Grants.slice(0, 1).map(grantFlags)}${Password ? '' : ' --no-password'}`,
@@ -111,6 +121,7 @@ export function CreateUser() {
   return (
     <Confirm
       verb="Create"
+      isDisabled={isIncomplete}
       command={commands.join('\n')}
       run={() =>
         send(v1('POST /users', { body: { Name, Grants, Password: Password || undefined } })).then(refresh(USERS))
@@ -132,10 +143,11 @@ export function CreateUser() {
 function EditRoles({ user }: UserProps) {
   // The update names the version that the user saw, so it cannot undo someone else's change.
   const [Version] = useState(user.Version);
-  const { Grants, fields } = useGrants(user.Grants, 0);
+  const { Grants, fields, isIncomplete } = useGrants(user.Grants, 0);
   return (
     <Confirm
       verb="Apply"
+      isDisabled={isIncomplete}
       command={[commandLine(COMMAND.userRevoke, user.Name), ...grantCommands(user.Name, Grants)].join('\n')}
       run={() => update(user, { Version, Grants })}
     >

@@ -1,18 +1,18 @@
 import { useMutation } from '@tanstack/react-query';
-import { type ComponentProps, useId, useState } from 'react';
+import { type ComponentProps, lazy, useId, useState } from 'react';
 import { formatList } from '../../src/base/index.ts';
 import type { ListedVariable } from '../../src/contract/index.ts';
 import {
   describeCopies,
+  describeVariableState,
   describeVariableUpdate,
   GENERATED_PASSWORD_BYTES,
   VARIABLE_SOURCES,
-  VARIABLE_STATES,
   writtenValues,
 } from '../../src/contract/wording/variables.ts';
 import { COMMAND, commandLine } from '../../src/model/commands/names.ts';
 import { Action, Confirm, Dismiss } from '../components/action.tsx';
-import { Ago, Badge, Card, Failure, Loading, Notice, Table } from '../components/basics.tsx';
+import { Ago, Badge, Boundary, Card, Failure, Loading, Notice, Table } from '../components/basics.tsx';
 import { Checkbox, Field } from '../components/fields.tsx';
 import { Notices } from '../components/plan.tsx';
 import { refresh, send, useApi, v1 } from '../data/api.ts';
@@ -21,8 +21,13 @@ import { MASK } from '../data/masking.ts';
 import { denial } from '../data/session.ts';
 import type { RequestOf } from '../data/types.ts';
 
+// The Compose loader is as large as all other pages together.
+const ApplyVariables = lazy(() => import('./apply-variables.tsx'));
+
 const REFRESH_MS = 5_000;
 const tones = { changed: 'warn', removed: 'warn', deployed: 'good', unused: 'idle' } as const;
+
+const toneOf = ({ State = 'unused', OverriddenIn }: ListedVariable) => (OverriddenIn ? 'warn' : tones[State]);
 
 type VariableProps = { stack: string; name: string };
 
@@ -33,7 +38,7 @@ export function Variables({ stack }: { stack: string }) {
   const { data, error } = useApi(listRequest(stack), { everyMs: REFRESH_MS });
   if (data === undefined) return <Loading error={error} />;
   const shared = { denied: denial.operate(stack), outlivesButton: true };
-  const pending = data.filter(({ State }) => State !== undefined && tones[State] === 'warn').map(({ Name }) => Name);
+  const pending = data.filter((variable) => toneOf(variable) === 'warn').map(({ Name }) => Name);
   const storedNames = data.filter(({ State }) => State !== undefined && State !== 'removed').map(({ Name }) => Name);
   const copies = describeCopies(data);
   return (
@@ -46,12 +51,19 @@ export function Variables({ stack }: { stack: string }) {
       }
     >
       <p className="muted">
-        Changes apply at the next deployment, and not at a restart. A service gets a variable only if the Compose file
-        refers to it.
+        Changes apply at a deployment, and not at a restart. A service gets a variable only if the Compose file refers
+        to it.
       </p>
       <Failure error={error} />
       {pending.length > 0 && (
-        <Notice tone="warn">Deploy the stack to apply the changes to {formatList(pending)}.</Notice>
+        <Notice tone="warn">
+          The services do not have the values of {formatList(pending)}.
+          <Action label="Apply the changes" subject={`to ${stack}`} kind="primary" {...shared}>
+            <Boundary>
+              <ApplyVariables stack={stack} />
+            </Boundary>
+          </Action>
+        </Notice>
       )}
       {copies !== undefined && <Notice tone="warn">{copies}</Notice>}
       <Table
@@ -63,7 +75,10 @@ export function Variables({ stack }: { stack: string }) {
           Value: ({ Name, State, UpdatedAt }) =>
             State === 'removed' ? '–' : <Value key={UpdatedAt} stack={stack} name={Name} />,
           Source: (variable) => describeSources(variable.Sources),
-          Status: ({ State }) => (State ? <Badge tone={tones[State]} label={sentence(VARIABLE_STATES[State])} /> : '–'),
+          Status: (variable) => {
+            const state = describeVariableState(variable);
+            return state ? <Badge tone={toneOf(variable)} label={sentence(state)} /> : '–';
+          },
           Changed: ({ UpdatedAt }) => (UpdatedAt ? <Ago time={UpdatedAt} /> : '–'),
           Actions: ({ Name, State }) =>
             State !== 'removed' && (

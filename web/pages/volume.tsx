@@ -5,6 +5,7 @@ import { Action } from '../components/action.tsx';
 import { useBackups } from '../components/backups.tsx';
 import { Failure, Loading, NotFound, Notice, Page, Stat } from '../components/basics.tsx';
 import { BackUp, TakeSnapshot } from '../components/data-actions.tsx';
+import { VolumeSize } from '../components/growth.tsx';
 import { NodeLink, UsedBy } from '../components/objects.tsx';
 import { Notices } from '../components/plan.tsx';
 import { SwitchAction } from '../components/protection.tsx';
@@ -67,6 +68,7 @@ function Volume({ record, records }: { record: VolumeRecordInfo; records: readon
       {backup?.Problem && <Notice tone="warn">The backup needs attention: {backup.Problem}</Notice>}
       <Notices tone="warn" texts={backup?.Warnings?.map(sentence) ?? []} />
       {protection && <Protection volume={protection} />}
+      {!isHostPath(Name) && <VolumeSize recordId={ID} />}
       <VolumeTimeline record={record} records={records} />
     </Page>
   );

@@ -3,7 +3,19 @@ import { COMMAND, commandLine } from '../../src/model/commands/names.ts';
 import { TRASH_VOLUME_PREFIX } from '../../src/model/volume/trash.ts';
 import { Action, Confirm } from '../components/action.tsx';
 import { BackupProblems, Backups, lastBackupOf, useBackups } from '../components/backups.tsx';
-import { Ago, Blank, Card, Loading, Notice, Page, Search, Table, useMatcher, useParam } from '../components/basics.tsx';
+import {
+  Ago,
+  Blank,
+  Card,
+  DeployLink,
+  Loading,
+  Notice,
+  Page,
+  Search,
+  Table,
+  useMatcher,
+  useParam,
+} from '../components/basics.tsx';
 import { Icon } from '../components/icon.tsx';
 import { VolumeOperations } from '../components/moves.tsx';
 import { NodeLink, UsedBy } from '../components/objects.tsx';
@@ -177,6 +189,7 @@ export function Volumes() {
           command={`${COMMAND.dockerServiceCreate} --name cache --mount src=data,dst=/data redis`}
         >
           A node creates a volume when a task first mounts it.
+          <DeployLink />
         </Blank>
       ) : (
         <Card title={count(rows.length, 'volume') + (only ? ` on ${only.Name}` : '')}>

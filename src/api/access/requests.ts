@@ -2,6 +2,7 @@ import { type Operation, operations, type RequestOf, type V1Endpoint } from '../
 import {
   findViolation,
   type Grant,
+  isPrivilege,
   isReservedForPreviews,
   MAX_VARIABLES_BYTES,
   type Meta,
@@ -52,11 +53,20 @@ export async function readRequest(exchange: Exchange, endpoint: V1Endpoint): Pro
 /** Throws if a part of a grant would have no effect. */
 export function checkGrants(grants: readonly Grant[] = []): void {
   for (const { Role, Stack, PreviewsOnly, Allow = [] } of grants) {
+    checkPrivileges(Allow);
     if (PreviewsOnly) checkPreviewGrant(Stack, Allow);
     if (Role === 'admin' && Stack !== undefined)
       throw invalid('the admin role cannot be limited to a stack; use the operator role');
     if (Role !== 'operator' && Allow.length > 0) throw invalid('only the operator role can have additional privileges');
   }
+}
+
+/** Throws for a list that was separated with spaces. Only a path can contain one, and no privilege follows it there. */
+export function checkPrivileges(privileges: readonly string[]): void {
+  const isJoined = (privilege: string) =>
+    /^(bind|host-device):/.test(privilege) ? privilege.split(/\s+/).slice(1).some(isPrivilege) : /\s/.test(privilege);
+  const joined = privileges.find(isJoined);
+  if (joined !== undefined) throw invalid(`"${joined}" is not one privilege; separate privileges with commas`);
 }
 
 /** A preview has no use for most confined privileges, and the others would let its user reach the stack itself. */

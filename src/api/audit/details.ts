@@ -54,13 +54,14 @@ const service = ({ TaskTemplate, Mode, Labels = {} }: ServiceSpec): Details => (
 
 /** The handler reports the revision, because the body of a rollback does not say what it restores. */
 const stack: Describe<unknown> = (_body, { subject, query }) => {
-  const { number, copyOf, specs = [] } = subject?.revision ?? {};
+  const { number, copyOf, specs = [], changed = [] } = subject?.revision ?? {};
   const services = specs.map(service);
   const distinct = (key: string) => [...new Set(services.flatMap((details) => details[key] || []))].join(',');
   return {
     dryRun: query.get('dry-run') === 'true' || undefined,
     revision: number,
     copyOf,
+    services: changed.join(','),
     images: distinct('image'),
     mounts: distinct('mounts'),
     hosts: distinct('hosts'),

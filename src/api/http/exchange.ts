@@ -56,6 +56,8 @@ export interface Subject {
     readonly number: number;
     readonly copyOf: number | undefined;
     readonly specs: readonly ServiceSpec[];
+    /** The names of the services that it creates, changes or removes. */
+    readonly changed: readonly string[];
   };
 }
 

@@ -21,7 +21,7 @@ import type { VolumesPort } from '../../api/volumes-port.ts';
 import { directoryVolumeName, mountedFileName } from '../../compose/index.ts';
 import type { DeployedCheckout, Plan } from '../../contract/index.ts';
 import { computeDigest, type Digest } from '../../images/index.ts';
-import { isInProgress, stackVariablesId } from '../../model/index.ts';
+import { isInProgress, previewStackName, stackVariablesId } from '../../model/index.ts';
 import { type OpenImage, openFileSet } from '../../volumes/project/file-set.ts';
 import { readStack } from '../deploy-project.ts';
 import { directoryError } from '../directories/errors.ts';
@@ -317,7 +317,7 @@ test('an untracked file is removed only on request, and a partial deployment for
   expect((await plan('ci')).Unchanged).toBe(true);
 });
 
-test('only operators get the variables, and the cluster has neither unused ones nor those of one command', async () => {
+test('only operators get the variables, and a checkout gets neither unused ones nor those of one command', async () => {
   await deploy('laptop');
   write('ci', { 'once.env': 'PASSWORD=from-option' });
   vi.stubEnv('MODE', 'from-shell');
@@ -325,7 +325,10 @@ test('only operators get the variables, and the cluster has neither unused ones 
   const operator = await api.user('olga', { Role: 'operator', Stack: 'site' });
   const { raw } = await api.send(operator, 'GET', `${STACK}/checkout`);
   expect(raw).toContain('hunter2');
-  expect(raw).not.toMatch(/unrelated|from-option|from-shell|private/);
+  expect(raw).not.toMatch(/unrelated|private/);
+  // Only a deployment of the stored Compose files reads their values, which the services contain anyway.
+  const { Project: _files, ...forCheckouts } = JSON.parse(raw).Record;
+  expect(JSON.stringify(forCheckouts)).not.toMatch(/from-option|from-shell/);
   const viewer = await api.user('vera', { Role: 'viewer', Stack: 'site' });
   const outsider = await api.user('otto', { Role: 'operator', Stack: 'blog' });
   for (const user of [viewer, outsider]) expect((await api.send(user, 'GET', `${STACK}/checkout`)).status).toBe(403);
@@ -450,7 +453,7 @@ test('an operator becomes the author of a file by rotating it, but not by keepin
 
 test('stored variables win over .env, lose to the shell and --env-file, and are reported until they are deployed', async () => {
   await deploy('laptop');
-  expect(await env('set', 'PASSWORD=sword=fish')).toMatch(/^Set PASSWORD .*next "ruche deploy"/);
+  expect(await env('set', 'PASSWORD=sword=fish')).toMatch(/^Set PASSWORD .*\n.*next "ruche deploy"/);
   await deploy('ci', 'db');
   expect(await statusWarnings()).toContain('not deployed (PASSWORD)');
   const { output } = await deploy('laptop');
@@ -1121,4 +1124,86 @@ test('a revision records its commit, and an ancestor needs confirmation if the c
   expect(await source()).toMatchObject({ Subject: 'first', Branch: 'topic', IsDirty: true });
   await api.root('POST', `${STACK}/rollback`, {});
   expect(await source()).toEqual(second);
+});
+
+/** Changes variables with `--deploy`, which must read no checkout. */
+async function applyVariables(...args: string[]): Promise<string> {
+  const output = await env('set', '--deploy', '--detach', ...args);
+  await finish();
+  return output;
+}
+
+const storedProject = async (stack = STACK) => (await api.root('GET', `${stack}/checkout`)).Record?.Project;
+
+test('a variable is deployed without a checkout, and all files stay as they are', async () => {
+  await deploy('laptop');
+  const db = (await api.root('GET', '/services/site_db')).Version;
+  const conf = (await deployedConf()).paths;
+  fs.renameSync(join(root, 'laptop'), join(root, 'moved'));
+  vi.stubEnv('PASSWORD', 'from-the-shell');
+  for (const mode of ['first', 'second']) {
+    await applyVariables(`MODE=${mode}`);
+    expect(await webEnvironment()).toEqual([`MODE=${mode}`, 'PASSWORD=hunter2']);
+  }
+  expect((await api.root('GET', '/services/site_db')).Version).toEqual(db);
+  expect((await deployedConf()).paths).toEqual(conf);
+  vi.stubEnv('PASSWORD', undefined);
+  for (const checkout of ['moved', 'ci']) expect((await plan(checkout)).changed).toEqual([]);
+});
+
+test('the values of the last shell apply until they are set, and a token for a build is not stored', async () => {
+  const web = `{image: busybox, hostname: "\${TAG:-latest}", build: {args: [TOKEN]}, environment: [MODE], secrets: [key]}`;
+  write('ci', { 'compose.yaml': `services: {web: ${web}}\nsecrets: {key: {environment: KEY}}` });
+  for (const [name, value] of Object.entries({ TAG: 'v2', TOKEN: 'build-token', KEY: 'secret-key' }))
+    vi.stubEnv(name, value);
+  await deploy('ci');
+  expect(JSON.stringify(await storedProject())).not.toMatch(/build-token|secret-key/);
+
+  vi.stubEnv('TAG', 'v9');
+  const hostname = async () => (await api.root('GET', '/services/site_web')).Spec.TaskTemplate.ContainerSpec.Hostname;
+  expect(await applyVariables('MODE=new')).not.toMatch(/secret site_key/);
+  expect([await hostname(), await webEnvironment()]).toEqual(['v2', ['MODE=new']]);
+  expect(JSON.stringify(await api.root('GET', '/secrets')).match(/site_key[^"]*/g)).toEqual(['site_key']);
+  await applyVariables('TAG=v3');
+  expect(await hostname()).toBe('v3');
+});
+
+test('a variable that chooses other files needs a checkout', async () => {
+  const web = `{image: busybox, volumes: ["./\${DIR:-conf}:/conf:ro"], secrets: [key]}`;
+  write('laptop', { 'compose.yaml': `services: {web: ${web}}\nsecrets: {key: {file: "\${KEY:-password}"}}` });
+  await deploy('laptop');
+  await expect(applyVariables('DIR=certs')).rejects.toThrow('the directories that web mounts must be uploaded');
+  await expect(applyVariables('DIR=conf', `KEY=${join(root, 'laptop/license')}`)).rejects.toThrow('does not exist');
+});
+
+test('an edit that changes no service is stored, and a request without files leaves none', async () => {
+  write('ci', { 'compose.yaml': 'services: {web: {image: busybox, environment: {MODE: dev}}}' });
+  await deploy('ci');
+  write('ci', { 'compose.yaml': `services: {web: {image: busybox, environment: {MODE: "\${MODE:-dev}"}}}` });
+  expect((await deploy('ci')).changed).toEqual([]);
+  await applyVariables('MODE=prod');
+  expect(await webEnvironment()).toEqual(['MODE=prod']);
+
+  await api.root('POST', `${STACK}/deploy`, { Services: [{ Spec: stackService('site_web') }] });
+  await finish();
+  await expect(applyVariables('MODE=other')).rejects.toThrow('the cluster has no Compose files of the stack site');
+});
+
+test('Compose files that an operator has stored gain no privileges through an administrator', async () => {
+  const olga = await api.user('olga', { Role: 'operator', Stack: 'site' });
+  const Texts = { 'compose.yaml': 'services: {web: {image: busybox, cap_add: [SYS_ADMIN]}}' };
+  const Checkout = { Project: { Directory: '/site', ComposeFiles: ['compose.yaml'], Texts } };
+  await api.send(olga, 'POST', `${STACK}/deploy`, { Services: [{ Spec: stackService('site_web') }], Checkout });
+  await finish();
+  await expect(applyVariables('MODE=prod', '--yes')).rejects.toThrow('olga supplied the stored Compose files');
+  await applyVariables('MODE=prod', '--yes', '--trust', 'olga');
+});
+
+test('neither a viewer nor a preview gets the stored Compose files', async () => {
+  await deploy('laptop');
+  expect(await storedProject()).toMatchObject({ Texts: { 'compose.yaml': COMPOSE } });
+  await api.root('POST', `${STACK}/previews`, { Enabled: true });
+  expect(await storedProject(`/ruche/v1/stacks/${previewStackName('site', 'topic')}`)).toBeUndefined();
+  const vera = await api.user('vera', { Role: 'viewer', Stack: 'site' });
+  expect((await api.send(vera, 'GET', `${STACK}/checkout`)).status).toBe(403);
 });

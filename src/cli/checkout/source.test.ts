@@ -3,7 +3,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { succeed } from '../../../test/support/command.ts';
-import { Checkout, NOTHING_DEPLOYED } from './checkout.ts';
+import { NOTHING_DEPLOYED } from '../../compose/index.ts';
+import { Checkout } from './checkout.ts';
 
 test.each(['nothing', 'an edit', 'a commit'])('records the source after %s during a build', async (change) => {
   const directory = realpathSync(mkdtempSync(join(tmpdir(), 'ruche-source-')));

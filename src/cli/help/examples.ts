@@ -13,9 +13,11 @@ export const examples: Readonly<Record<string, readonly string[]>> = {
   'ruche env ls': ['ruche env ls', 'ruche env ls -p shop-staging --show-values'],
   'ruche env set': [
     'ruche env set MODE=production',
+    'ruche env set -p shop --deploy LOG_LEVEL=debug',
     'ruche env set --generate DB_PASSWORD',
     'ruche env set API_KEY < key.txt',
   ],
+  'ruche stack usage': ['ruche stack usage', 'ruche stack usage shop --range week'],
   'ruche env rm': ['ruche env rm MODE'],
   'ruche env import': ['ruche env import production.env'],
   'ruche daemon': ['ruche daemon --config /etc/ruche/ruche.json'],

@@ -21,6 +21,7 @@ import { followOperation, operationsOfStack, reportOperation } from './operation
 import { registerPreviews } from './previews.ts';
 import { type RemoveFlags, removeStack } from './remove.ts';
 import { failureFields, planAndApply, type SubmitFlags, withSubmitOptions } from './submit.ts';
+import { registerUsage } from './usage.ts';
 import { describeResult, followDeployment, reportResult, watchDeployment } from './wait.ts';
 
 type JsonOptions = ConnectionOptions & { readonly json?: true };
@@ -51,6 +52,7 @@ export function registerStack(program: Command): void {
       printResult(options, info, ...formatHistory(info));
     });
 
+  registerUsage(stack);
   addRollback(stack).action(rollBack);
 
   withConnection(stack.command('wait'))

@@ -66,6 +66,8 @@ export interface Project {
   readonly directory: string;
   /** The absolute paths of the Compose files that were read, including those of `include` and `extends`. */
   readonly composeFiles: readonly string[];
+  /** The absolute paths of the files that were merged, in that order. */
+  readonly mainFiles: readonly string[];
   /** The merged files without defaults. It tells what was written, and where. Its lists line up with the model's. */
   readonly source: Tree;
   /** The keys of the services whose profiles are not enabled. */
@@ -103,6 +105,7 @@ function readProject(
     model,
     directory,
     composeFiles: reader.composeFiles,
+    mainFiles: paths,
     source,
     disabledServices: Object.keys(file.services ?? {}).filter((key) => !Object.hasOwn(model.services, key)),
     writtenPaths,

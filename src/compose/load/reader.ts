@@ -90,6 +90,7 @@ export class Reader {
     return {
       files: this.variableFiles,
       lookups,
+      references: this.references,
       usesProjectName,
       withValues: [...new Set([...this.substituted, ...found])].sort(),
       stored,

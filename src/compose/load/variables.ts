@@ -59,6 +59,8 @@ export interface VariableUsage {
   readonly files: ReadonlyMap<string, VariableFile>;
   /** The names that the project has looked up, and whether they had a value other than the empty one. */
   readonly lookups: ReadonlyMap<string, boolean>;
+  /** The names that its files of variables refer to. */
+  readonly references: ReadonlySet<string>;
   /** Whether it has looked up `COMPOSE_PROJECT_NAME`, which is not among `lookups`. */
   readonly usesProjectName: boolean;
   /** The sorted names of the variables for which the project got a value from any source, including a default in a reference. */

@@ -10,12 +10,19 @@ type Templates = DeployedCheckout['Variables']['Templates'];
 /** A generated password is in hexadecimal, which needs no escaping in a URL or a shell. */
 export const GENERATED_PASSWORD_BYTES = 32;
 
-export const VARIABLE_STATES = {
+const VARIABLE_STATES = {
   changed: 'not deployed',
   removed: 'removal not deployed',
   deployed: 'deployed',
   unused: 'unused',
 } as const;
+
+/** Returns whether the services have the value of a variable, or `undefined` if there is nothing to say. */
+export function describeVariableState({ State, OverriddenIn }: Pick<ListedVariable, 'State' | 'OverriddenIn'>) {
+  const isPending = State === 'changed' || State === 'removed';
+  if (OverriddenIn !== undefined && !isPending) return `changed by hand in ${formatList(OverriddenIn)}`;
+  return State && VARIABLE_STATES[State];
+}
 
 export const VARIABLE_SOURCES = {
   stored: COMMAND.env,
@@ -51,9 +58,6 @@ export function describeVariableUpdate(
   const verb = Variables.some(({ Value }) => Value === null) ? 'Removed' : 'Set';
   const lines: string[] = [];
   if (unchanged.length > 0) lines.push(`Already set, and not changed: ${formatList(unchanged)}`);
-  if (Changed.length > 0)
-    lines.push(
-      `${verb} ${formatList(Changed)} in stack ${stack}. The change takes effect with the next "${COMMAND.deploy}".`,
-    );
+  if (Changed.length > 0) lines.push(`${verb} ${formatList(Changed)} in stack ${stack}.`);
   return lines;
 }

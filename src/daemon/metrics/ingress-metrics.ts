@@ -1,5 +1,5 @@
 import { desiredCertificate } from '../../control/index.ts';
-import { hostClaims } from '../../model/index.ts';
+import { hostClaims, RESPONSE_TIME_BOUNDS_MS } from '../../model/index.ts';
 import type { ServiceTraffic } from '../../node/index.ts';
 import { routeNeedsTasks, routeStatuses } from '../../status/index.ts';
 import type { View } from '../../store/index.ts';
@@ -21,7 +21,24 @@ export function trafficMetrics(traffic: readonly ServiceTraffic[]): Metric[] {
       'Mean time until a task responds, over recent requests',
       responseTimes,
     ),
+    {
+      name: 'ruche_ingress_response_seconds',
+      help: 'Time until a task responds',
+      type: 'histogram',
+      samples: traffic.flatMap(histogramOf),
+    },
   ];
+}
+
+/** The proxy counts the responses in each bucket, but does not add up their times. */
+function histogramOf({ service, stack, responseTimes }: ServiceTraffic): Sample[] {
+  if (responseTimes.length === 0) return [];
+  let count = 0;
+  const buckets = [...RESPONSE_TIME_BOUNDS_MS.map((ms) => ms / 1_000), '+Inf'].map((bound, index): Sample => {
+    count += responseTimes[index] ?? 0;
+    return { suffix: '_bucket', labels: { service, stack, le: String(bound) }, value: count };
+  });
+  return [...buckets, { suffix: '_count', labels: { service, stack }, value: count }];
 }
 
 /** Returns the metrics of the certificates that routes use. */

@@ -16,6 +16,7 @@ export function nodeMetrics({ version, metrics, isReady, member }: ScrapeInput):
     ),
     ...(member === undefined ? [] : memberMetrics(member)),
     ...(member?.disk === undefined ? [] : diskMetrics(member.disk)),
+    ...(member?.growth === undefined ? [] : growthMetrics(member.growth)),
     {
       name: 'ruche_api_request_seconds',
       help: 'Latency of swarm API requests, excluding pings and streaming requests',
@@ -54,6 +55,19 @@ function diskMetrics({ pressure, usage }: NonNullable<MemberReport['disk']>): Me
     gauge('ruche_disk_pressure', 'Whether this node is low on disk space', pressure !== undefined),
     gauge('ruche_disk_free_bytes', 'Free space on the file system of each data directory', free),
     gauge('ruche_disk_size_bytes', 'Size of the file system of each data directory', size),
+  ];
+}
+
+function growthMetrics({ diskGrowth, volumeSizes }: NonNullable<MemberReport['growth']>): Metric[] {
+  const sizes = Array.from(volumeSizes, ([volume, value]) => ({ labels: { volume }, value }));
+  const remaining = diskGrowth === undefined ? [] : [{ labels: {}, value: 3_600 * diskGrowth.HoursLeft }];
+  return [
+    gauge('ruche_volume_size_bytes', 'Size of each volume that a running task mounts', sizes),
+    gauge(
+      'ruche_disk_full_in_seconds',
+      'Predicted time until the disk is full, if that is within about a week',
+      remaining,
+    ),
   ];
 }
 

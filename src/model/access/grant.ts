@@ -43,6 +43,10 @@ export type Privilege = `${ValuedPrivilegeName}:${string}` | (typeof plainPrivil
 export const STACK_LABEL = 'com.docker.stack.namespace';
 export const STACK_NAME = /^[a-zA-Z0-9][\w.-]{0,62}$/;
 
+const PRIVILEGE = `^((${valuedPrivileges.join('|')})(:.{1,255})?|${plainPrivileges.join('|')})$`;
+
+export const isPrivilege = (text: string): boolean => new RegExp(PRIVILEGE).test(text);
+
 const grantFields = {
   Role: Type.Unsafe<Role>({ type: 'string', enum: roles, description: 'viewer, operator or admin' }),
   /** Without a stack, the grant covers all stacks and the objects that belong to none. */
@@ -52,7 +56,7 @@ const grantFields = {
   Allow: Type.Optional(
     Type.Array(
       Type.String({
-        pattern: `^((${valuedPrivileges.join('|')})(:.{1,255})?|${plainPrivileges.join('|')})$`,
+        pattern: PRIVILEGE,
         description: `one of ${[...valuedPrivileges.map((name) => `${name}[:VALUE]`), ...plainPrivileges].join(', ')}`,
       }),
       { maxItems: 100 },

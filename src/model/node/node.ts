@@ -67,6 +67,8 @@ export type NodeDescription = Static<typeof nodeDescriptionSchema> & {
     readonly BridgeUnfiltered?: true;
     /** Set while the node is low on disk space. It accepts no new tasks. */
     readonly DiskPressure?: DiskPressure;
+    /** Set while the node's disk would be full within about a week. */
+    readonly DiskGrowth?: DiskGrowth;
     /** What else the node cannot do. Read it with `conditionsOf`. */
     readonly Conditions?: readonly NodeCondition[];
     readonly UnreachablePeers?: UnreachablePeers;
@@ -151,6 +153,11 @@ export interface DiskPressure {
   readonly Resource: 'space' | 'inodes';
   /** The services that use most of that resource, largest first. The node measures them once the pressure has begun. */
   readonly Users?: readonly DiskUser[];
+}
+
+export interface DiskGrowth {
+  readonly HoursLeft: number;
+  readonly BytesPerDay: number;
 }
 
 export const MAX_DISK_USERS = 5;

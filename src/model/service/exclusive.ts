@@ -1,12 +1,12 @@
 /** Services with the label `ruche.unreachable.action=stop`. See docs/design/tasks.md#leases. */
 import { modelError } from '../errors.ts';
 import { type Labels, labelValue } from '../labels/lookup.ts';
+import { TASK_LEASE_MS } from '../wording/index.ts';
 import { hasOneReplica, hasRequiredData, networkVolumeMounts } from './local-volumes.ts';
 import { drainPolicy, OVERLAP_LABEL, rollbackPolicy, serviceModeKind, updatePolicy } from './policies.ts';
 import type { ServiceSpec } from './service-spec.ts';
 
-/** A node kills an exclusive task once the cluster has not confirmed the node for this long. It outlasts an election. */
-export const TASK_LEASE_MS = 20_000;
+export { TASK_LEASE_MS };
 
 /**
  * A task counts as stopped this long after the last moment from which its lease can have been renewed. Beyond the lease,

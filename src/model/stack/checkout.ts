@@ -1,5 +1,6 @@
 import type { Static } from 'typebox';
-import { bool, list, map, string, struct } from '../json/schema.ts';
+import { bool, list, map, pointer, string, struct } from '../json/schema.ts';
+import { storedProjectSchema } from './stored-project.ts';
 
 /** The record is a part of its revision, which must fit into one entry of the Raft log together with the specs. */
 export const MAX_CHECKOUT_BYTES = 256 * 1024;
@@ -51,8 +52,14 @@ export const checkoutRecordSchema = struct('ruche.CheckoutRecord', {
   Notes: list(string()),
   /** The absolute sources of bind mounts that were inside the project, and have therefore become volumes. */
   AbsolutePaths: list(string()),
+  Project: pointer(storedProjectSchema),
 });
 export type CheckoutRecord = Static<typeof checkoutRecordSchema>;
+
+/** Returns the record for a revision that its Compose files no longer describe. */
+export function withoutProject({ Project: _project, ...record }: CheckoutRecord): CheckoutRecord {
+  return record;
+}
 
 /** Identifies a secret or config in a stack. The name is the one that all of its versions share. */
 export function payloadKey(kind: string, name: string): string {

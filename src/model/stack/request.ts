@@ -94,6 +94,8 @@ export const stackRequestSchema = struct('ruche.StackRequest', {
   KeptPaths: list(string()),
   /** The names of the services that keep their built image from `BaseRevision`. */
   KeptImages: list(string()),
+  /** Whether the request was translated from the Compose files that `BaseRevision` has stored. */
+  KeptProject: bool(),
   /** The generation of the stack's variables that the client has read, and those that the project uses. It must still be current. */
   Variables: pointer(
     struct('ruche.UsedVariables', {

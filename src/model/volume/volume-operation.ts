@@ -282,14 +282,20 @@ export function removalsOf(copies: ReadonlyArray<Omit<OldCopy, 'IsTrashed'> & { 
 /** Returns the command that undoes an operation after its swap, if there is one. */
 export function undoCommandOf(operation: VolumeOperation): string | undefined {
   const { Source } = operation.Spec;
-  const { UndoSnapshots, OldCopies = [] } = operation.Status;
   if (Source.Kind === 'node') return commandOf({ Kind: 'move-data', Replica: Source.Replica, Node: Source.Hostname });
-  // The replaced data needs the previous image too, which only a rollback brings back.
-  if (Source.Kind === 'upgrade') return undefined;
-  // If the data in use was on another node, the target has kept something else.
-  if (changesNode(Source) || Source.Kind === 'conversion' || OldCopies.length > 0) return undefined;
-  const ids = UndoSnapshots ?? trashedVolumesOf(operation).map((name) => keptCopyId(name, operation.ID));
+  const ids = undoSnapshotsOf(operation);
   return ids.length === 0 ? undefined : restoreCommand(ids);
+}
+
+/** Returns the IDs of the copies with the data that a restore or an import has replaced. */
+export function undoSnapshotsOf(operation: VolumeOperation): readonly string[] {
+  const { Source } = operation.Spec;
+  const { UndoSnapshots, OldCopies = [] } = operation.Status;
+  // The replaced data needs the previous image too, which only a rollback brings back.
+  if (Source.Kind === 'upgrade') return [];
+  // If the data in use was on another node, the target has kept something else.
+  if (changesNode(Source) || Source.Kind === 'conversion' || OldCopies.length > 0) return [];
+  return UndoSnapshots ?? trashedVolumesOf(operation).map((name) => keptCopyId(name, operation.ID));
 }
 
 /** Returns the source of an operation, in code that only one kind of source can reach. */

@@ -46,3 +46,6 @@ export const OPERATION_NOUNS = {
 
 /** The key under which a `VariableTemplate` has the text that the user wrote. */
 export const TEMPLATE_TEXT = '';
+
+/** A node kills an exclusive task once the cluster has not confirmed the node for this long. It outlasts an election. */
+export const TASK_LEASE_MS = 20_000;

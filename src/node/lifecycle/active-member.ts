@@ -101,6 +101,7 @@ export interface MemberReport {
   /** The trusted root certificates, in PEM format. */
   readonly rootCertificates: readonly string[];
   readonly disk?: DiskReport | undefined;
+  readonly growth?: Pick<MemberMonitors['growth'], 'diskGrowth' | 'volumeSizes'>;
   /** Reads the resource counters of the node and its tasks. */
   readonly readUsage?: () => Promise<UsageReading>;
   /** Reads the request counters of the node's HTTP proxy. */
@@ -257,6 +258,7 @@ export class ActiveMember {
             ...readHostNetwork(),
             network: context.node.network,
             diskPressure: disk.monitor.report.pressure,
+            diskGrowth: active.#monitors.growth.diskGrowth,
             conditions: active.#monitors.conditions,
             unreachablePeers: active.#monitors.unreachablePeers,
             proxy: proxy.report,
@@ -394,6 +396,7 @@ export class ActiveMember {
       certificateExpiry,
       rootCertificates: this.#identity.roots(),
       disk: this.#monitors.diskReport,
+      growth: this.#monitors.growth,
       readUsage: () => this.#monitors.readUsage(),
       readTraffic: async () => (await this.#proxy?.readTraffic()) ?? [],
     };

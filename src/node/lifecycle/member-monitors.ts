@@ -13,7 +13,8 @@ import { type NodeDisk, startNodeDisk } from '../disk/node-disk.ts';
 import { connectPreviewCalls, type PreviewCalls } from '../disk/preview-calls.ts';
 import type { MemberContext } from '../member-context.ts';
 import { UsageExchange } from '../usage/exchange.ts';
-import { type UsageReading, UsageSampler } from '../usage/sampler.ts';
+import { GrowthMonitor } from '../usage/growth-monitor.ts';
+import { type TaskContainer, type UsageReading, UsageSampler } from '../usage/sampler.ts';
 import type { MemberConnections } from './member-connections.ts';
 import type { MemberImages } from './member-images.ts';
 
@@ -31,6 +32,7 @@ export interface MemberMonitorsOptions {
 export class MemberMonitors {
   readonly usage: UsageExchange;
   readonly devices: NodeDevices;
+  readonly growth: GrowthMonitor;
   readonly #options: MemberMonitorsOptions;
   readonly #archive: UsageArchive;
   readonly #sampler: UsageSampler;
@@ -52,6 +54,13 @@ export class MemberMonitors {
       readTraffic: options.readTraffic,
       containers: () => agent()?.runningContainers() ?? [],
       disks: () => this.diskReport?.usage.values() ?? [],
+    });
+    this.growth = new GrowthMonitor({
+      ...context,
+      archive: this.#archive,
+      volumes: context.node.volumes,
+      mountedVolumes: () => (agent()?.runningContainers() ?? []).flatMap(volumesOf),
+      onChange: () => agent()?.checkDescription(),
     });
     this.usage = new UsageExchange({
       clock,
@@ -149,11 +158,13 @@ export class MemberMonitors {
 
   startSampling(): void {
     void this.#sampler.run();
+    void this.growth.run();
   }
 
   /** Stops everything except the disk monitor, which runs until the tasks have stopped. */
   stopChecks(): void {
     this.#sampler.stop();
+    this.growth.stop();
     this.#conditions.stop();
     this.#unwatchPool?.();
     this.#peerReport.stop();
@@ -165,4 +176,8 @@ export class MemberMonitors {
   async close(): Promise<void> {
     await Promise.all([this.#disk?.stop(), this.#archive.close()]);
   }
+}
+
+function volumesOf({ spec }: TaskContainer): string[] {
+  return (spec.ContainerSpec?.Mounts ?? []).flatMap(({ Type, Source }) => (Type === 'volume' && Source) || []);
 }

@@ -1,6 +1,7 @@
 import type { AgentNetwork } from '../../agent/index.ts';
 import {
   type DataPath,
+  type DiskGrowth,
   type DiskPressure,
   featureLevels,
   type NodeCondition,
@@ -29,6 +30,7 @@ export interface InternalDetails {
   readonly ranges: readonly NodeRange[];
   readonly dataPath?: DataPath;
   readonly diskPressure?: DiskPressure | undefined;
+  readonly diskGrowth?: DiskGrowth | undefined;
   readonly conditions?: readonly NodeCondition[];
   readonly unreachablePeers?: UnreachablePeers | undefined;
   readonly proxy?: ProxyReport | undefined;
@@ -87,9 +89,10 @@ export function withInternal(described: Partial<NodeDescription>, details: Inter
   };
 }
 
-/** Returns the fields about the volume pool and the trash. */
+/** Returns the fields about the disk, the volume pool and the trash. */
 function describeStorage(details: InternalDetails): NodeDescription['Internal'] {
   return {
+    ...(details.diskGrowth !== undefined && { DiskGrowth: details.diskGrowth }),
     ...(details.hasPool && { HasPool: true }),
     ...(details.hasTrash && { HasTrash: true }),
     ...(details.earlyDeletion !== undefined && { EarlyDeletion: details.earlyDeletion }),

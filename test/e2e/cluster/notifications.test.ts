@@ -142,6 +142,7 @@ test('the dashboard marks deployments in each range, and manages destinations', 
     .click();
   await page.getByRole('button', { name: 'Send' }).click();
   await page.getByText('team accepted a test').waitFor();
+  await page.locator('tr', { hasText: 'shop, blog' }).locator('time').waitFor();
 
   await page.goto(`${dashboard.origin}/ui/services/web0`);
   for (const range of ['Week', 'Day', 'Hour']) {

@@ -98,7 +98,7 @@ describe('the stack pages', { timeout: TEST_TIMEOUT_MS }, () => {
     await link('Deploy a Compose file').click();
     await page.getByLabel('Compose file').fill('name: shop\nservices: {web: {build: .}}');
     await button('Show the plan').click();
-    await see('the dashboard cannot build the image of web');
+    await see('the image of web must be built');
     await plan({});
     await see(/compose\.yaml:11: .*GREETING/);
     await button('Add a file').click();
@@ -199,7 +199,7 @@ describe('the stack pages', { timeout: TEST_TIMEOUT_MS }, () => {
       await button('Done').click();
     };
     await load(page, `${endpoint}/ui/stacks/shop/variables`);
-    await see('Changes apply at the next deployment');
+    await see('Changes apply at a deployment');
     await button('Edit GREETING').click();
     expect(await button('Save').isDisabled()).toBe(true);
     await page.getByLabel('New value').fill('swordfish');
@@ -211,7 +211,7 @@ describe('the stack pages', { timeout: TEST_TIMEOUT_MS }, () => {
       await page.getByLabel('Generate a random password').check();
       await submitAndDismiss('Add', result);
     }
-    await see('Deploy the stack to apply the changes to GREETING');
+    await see('The services do not have the values of GREETING');
     expect(await values()).toMatch(/GREETING .* swordfish\nTOKEN .* [0-9a-f]{64}/);
     expect(await page.content()).not.toContain('swordfish');
     await button('Show GREETING').click();
@@ -239,9 +239,8 @@ describe('the stack pages', { timeout: TEST_TIMEOUT_MS }, () => {
     await see('4321', blog);
     await expectAccessible(blog);
     await link('Deploy a new revision', blog).click();
-    await blog.getByLabel('Compose file').fill(compose);
+    await expect.poll(() => blog.getByLabel('Compose file').inputValue()).toBe(compose);
     await button('Show the plan', blog).click();
-    await blog.getByText('The variables of the deployed .env apply').waitFor({ state: 'attached' });
     await see('(hidden)', blog);
     await button('Deploy revision 2', blog).click();
     await see('Revision 2 was deployed.', blog);

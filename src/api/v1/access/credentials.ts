@@ -16,7 +16,7 @@ import {
 import type { View } from '../../../store/index.ts';
 import { hidden } from '../../access/filters.ts';
 import { digestOf, grantsOf, isLive, wallTime } from '../../access/identity.ts';
-import { unsavedMeta } from '../../access/requests.ts';
+import { checkPrivileges, unsavedMeta } from '../../access/requests.ts';
 import { accessError, denied, invalid } from '../../http/errors.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { json, list } from '../../http/response.ts';
@@ -133,6 +133,7 @@ function oldestOfBusiestToken(logins: readonly Credential[]): Credential[] {
 /** Throws if a part of a scope would have no effect, or if the token could do nothing. */
 function checkScope(scope: TokenScope, userName: string, grants: readonly Grant[]): void {
   const { Stack, ReadOnly, Allow = [] } = scope;
+  checkPrivileges(Allow);
   if (Stack === undefined && !ReadOnly) throw invalid('a scope needs a stack, or it must be read-only');
   if (ReadOnly && Allow.length > 0) throw invalid('only a token that can change a stack can have privileges');
   const narrowed = narrowGrants(grants, scope);

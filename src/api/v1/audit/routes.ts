@@ -93,7 +93,12 @@ function parseQuery(query: QueryParams<ParameterOf<'GET /audit'>>): {
     (!until || record.Time <= until) &&
     (!user || record.User?.toLowerCase() === user.toLowerCase()) &&
     (!action || `.${record.Action}.`.includes(`.${action}.`)) &&
-    (!object || record.Object?.startsWith(object) === true) &&
+    (!object || namesIn(record).some((name) => name.startsWith(object))) &&
     (!result || record.Result === result);
   return { matches, limit };
+}
+
+/** A deployment, a restart or a rotation is also found by each service that it has changed. */
+function namesIn({ Object: object = '', Details }: AuditRecord): string[] {
+  return [object, ...object.split(','), ...(Details?.services?.split(',') ?? [])];
 }

@@ -1,6 +1,6 @@
 import { messageOf, wallTime } from '../../../base/index.ts';
 import type { DestinationInfo, DestinationRequest } from '../../../contract/index.ts';
-import { controlError, deliveryOf, destinationWrite } from '../../../control/index.ts';
+import { controlError, deliveryOf, destinationWrite, putIfUnchanged, timeOfDay } from '../../../control/index.ts';
 import {
   clockOffsetMs,
   type Destination,
@@ -90,6 +90,11 @@ async function sendTest(ports: ApiPorts, exchange: Exchange) {
   } catch (error) {
     throw apiError('destination-test-failed', { name: Name, node: Node, reason: messageOf(error) });
   }
+  await commit(swarm, exchange.signal, 'the destination', (latest, now) => {
+    const current = findDestination(latest, exchange.param('id'));
+    const Internal = { ...current.Internal, DeliveredAt: timeOfDay(latest, now) };
+    return putIfUnchanged('destination', { ...current, Internal });
+  });
   return json({ Node });
 }
 

@@ -15,6 +15,7 @@ import {
   servicesOfStack,
   sourceOf,
   variablesAndRemovals,
+  withoutReplacedValues,
   withoutVariables,
 } from '../../../control/index.ts';
 import {
@@ -32,6 +33,7 @@ import {
   type RevisionContent,
   type StackRequest,
   stackId,
+  withoutProject,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { apiError } from '../../errors.ts';
@@ -61,7 +63,10 @@ export async function describeCheckout(
   const common = { Variables, OtherAuthors, HostPaths, ...(PreviewDomain && { PreviewDomain }) };
   if (base === undefined) return { ...common, Revision: 0, Payloads: [], Directories: [] };
   const { number, content } = base;
-  const Record = content.Checkout && withoutVariables(content.Checkout, variablesAndRemovals(view, owner));
+  const variables = variablesAndRemovals(view, owner);
+  const current = content.Checkout && withoutVariables(withoutReplacedValues(content, variables), variables);
+  // The stored project has values from the shell that deployed the stack, which a branch must not get.
+  const Record = current && (owner === stack ? current : withoutProject(current));
   // A branch may well be behind the commit of its stack.
   const Source = owner === stack ? sourceOf(view.get('stack', stackId(stack)), number) : undefined;
   const mounted = content.Services.flatMap(({ Spec }) => payloadFiles(Spec.TaskTemplate?.ContainerSpec ?? {}));

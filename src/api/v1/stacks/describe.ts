@@ -10,6 +10,7 @@ import {
   adviseMembers,
   awaitsCheck,
   contentOf,
+  defaultRollbackTarget,
   isDirty,
   latestRecord,
   matchesRevision,
@@ -65,9 +66,11 @@ function summarizeStack(view: View, Name: string): StackSummary {
 
 export function describeStack(view: View, stack: StoredStack): StackInfo {
   const { Spec, Current, History } = stack;
+  const target = defaultRollbackTarget(view, stack);
   return {
     ...summarizeStack(view, Spec.Name),
     Modified: Current !== undefined && !matchesRevision(view, Spec.Name, contentOf(view, stack, Current)),
+    ...(target !== undefined && target.Origin !== 'removal' && { RollbackTarget: target.Number }),
     History: History.map((record) => describeRecord(view, stack, record)),
     Volumes: [...stackVolumeLocations(view, Spec.Name)],
   };

@@ -89,7 +89,7 @@ test('an operator deploys, follows and rolls back a stack, and the audit log has
   expect((await api.send(operator, 'POST', `${SHOP}/rollback`, {})).body).toMatchObject({ Revision: 3, CopyOf: 1 });
   await finish();
   const audit = JSON.stringify(await api.root('GET', '/ruche/v1/audit'));
-  expect(audit).toContain('"Details":{"revision":"3","copyOf":"1","images":"busybox:latest"}');
+  expect(audit).toContain('"Details":{"revision":"3","copyOf":"1","services":"shop_web","images":"busybox:latest"}');
   expect(audit).not.toContain(btoa('hunter2'));
 });
 

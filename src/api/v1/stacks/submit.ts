@@ -119,7 +119,8 @@ async function submit(
     const { proposed, submission } = decided;
     const specs = proposed.content.Services.map(({ Spec }) => Spec);
     const revision = { number: submission.revision, copyOf: proposed.copyOf, specs };
-    exchange.subject = { id: undefined, name: proposed.stack, revision };
+    const changed = submission.changes.filter(({ action }) => action !== 'none').map(({ name }) => name);
+    exchange.subject = { id: undefined, name: proposed.stack, revision: { ...revision, changed } };
     return decided;
   };
 

@@ -3,6 +3,7 @@ import type { DeployedCheckout, ListedVariable, RequestOf } from '../../../contr
 import {
   decideVariableChange,
   inputStackOf,
+  overriddenVariables,
   variableSources,
   variableStatuses,
   warningsAbout,
@@ -27,6 +28,10 @@ export function listVariables(view: View, stack: string, includesKept: boolean):
   if (includesKept) for (const [Name, Sources] of sources) listed.set(Name, { Name, Sources });
   for (const { Name, State, UpdatedAt } of variableStatuses(view, stack))
     listed.set(Name, { Name, Sources: sources.get(Name) ?? [], State, UpdatedAt });
+  for (const [name, OverriddenIn] of overriddenVariables(view, stack)) {
+    const variable = listed.get(name);
+    if (variable !== undefined) listed.set(name, { ...variable, OverriddenIn });
+  }
   return [...listed.values()].sort((a, b) => compareText(a.Name, b.Name));
 }
 

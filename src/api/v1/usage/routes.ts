@@ -4,9 +4,17 @@ import {
   maxUsageWindowSeconds,
   type NodeUsage,
   type Traffic,
+  type VolumeUsage,
   type WorkloadUsage,
 } from '../../../contract/index.ts';
-import { describeResponseTimes, describeTraffic, histogramSeries, trafficSeries } from '../../../history/index.ts';
+import { controlError } from '../../../control/index.ts';
+import {
+  describeResponseTimes,
+  describeTraffic,
+  histogramSeries,
+  trafficSeries,
+  volumeSeries,
+} from '../../../history/index.ts';
 import {
   addUsage,
   clockOffsetMs,
@@ -17,6 +25,7 @@ import {
   nodeUsageFields,
   taskUsageFields,
   timestamp,
+  USAGE_BUCKET_MS,
   USAGE_INTERVAL_MS,
   type UsagePoint,
   type UsageQuery,
@@ -83,18 +92,42 @@ export function usageHandlers(ports: ApiPorts) {
         id: '',
         maxAge: MAX_USAGE_SAMPLES,
       }),
+    'GET /volume-records/{id}/usage': async (exchange) => {
+      const seconds = parseWindowSeconds(exchange.queryParams.get('window'), maxUsageWindowSeconds.node);
+      const view = await latestView(ports.swarm, exchange.signal);
+      const id = exchange.param('id');
+      const record = view.get('volumeRecord', id);
+      if (record === undefined || exchange.identity?.permissions.views(record.Stack) === false)
+        throw controlError('object-not-found', { object: 'volume', id });
+      // A volume is measured once in each bucket at most.
+      const { stepMs = USAGE_BUCKET_MS } = windowOf(seconds);
+      const origin = Math.floor(wallTime(ports.clock) / stepMs) * stepMs;
+      const query = {
+        id: volumeSeries(record.Name),
+        origin,
+        stepMs,
+        maxAge: Math.ceil((1_000 * seconds) / stepMs) - 1,
+      };
+      return json(await volumeUsage(ports, record.NodeID, { kind: 'service', ...query }));
+    },
     'GET /nodes/{id}/usage': (exchange) => history(exchange, 'node', nodeUsage),
     'GET /services/{id}/usage': (exchange) => history(exchange, 'service', workloadUsage),
     'GET /tasks/{id}/usage': (exchange) => history(exchange, 'task', workloadUsage),
   } satisfies Handlers;
 }
 
-/** Converts a window in seconds to the finest step with which it fits in a report, and to the age of its oldest sample. */
-function parseWindow(value: string | null, maxSeconds: number): Pick<UsageQuery, 'maxAge' | 'stepMs'> {
-  if (value === null) return { maxAge: MAX_USAGE_SAMPLES - 1 };
+const parseWindow = (value: string | null, maxSeconds: number) => windowOf(parseWindowSeconds(value, maxSeconds));
+
+export function parseWindowSeconds(value: string | null, maxSeconds: number): number {
+  if (value === null) return (MAX_USAGE_SAMPLES * USAGE_INTERVAL_MS) / 1_000;
   if (!/^[1-9]\d*$/.test(value) || Number(value) > maxSeconds)
     throw apiError('query-invalid', { name: 'window', value, expected: `1 to ${maxSeconds} seconds` });
-  const countAt = (stepMs: number) => Math.ceil((Number(value) * 1_000) / stepMs);
+  return Number(value);
+}
+
+/** Converts a window to the finest step with which it fits in a report, and to the age of its oldest sample. */
+function windowOf(seconds: number): Pick<UsageQuery, 'maxAge' | 'stepMs'> {
+  const countAt = (stepMs: number) => Math.ceil((seconds * 1_000) / stepMs);
   if (countAt(USAGE_INTERVAL_MS) <= MAX_USAGE_SAMPLES) return { maxAge: countAt(USAGE_INTERVAL_MS) - 1 };
   const [fine, coarse] = usageSteps;
   const stepMs = countAt(fine) <= MAX_USAGE_SAMPLES ? fine : coarse;
@@ -126,6 +159,14 @@ async function nodeUsage(ports: ApiPorts, _view: View, query: UsageQuery): Promi
     usage.Tasks = toLatest(latest, query);
   });
   return usage;
+}
+
+async function volumeUsage(ports: ApiPorts, nodeId: NodeId, query: UsageQuery): Promise<VolumeUsage> {
+  let Samples: VolumeUsage['Samples'] = [];
+  const Missing = await gather(ports, [nodeId], query, ({ points }) => {
+    Samples = points.map((point) => toSample(['SizeBytes'], point, query));
+  });
+  return { StepSeconds: stepOf(query) / 1_000, Samples, Missing };
 }
 
 async function workloadUsage(ports: ApiPorts, view: View, query: UsageQuery): Promise<WorkloadUsage> {

@@ -19,6 +19,7 @@ import {
   oldCopiesOf,
   subjectOfOperation,
   undoCommandOf,
+  undoSnapshotsOf,
   type VolumeOperation,
   type VolumeSource,
   volumesOfOperation,
@@ -109,6 +110,7 @@ export function describeOperation(view: View, operation: VolumeOperation): Volum
   const { ID, CreatedAt, Spec, Status } = operation;
   const { Phase, ProgressBytes = 0, TotalBytes = 0, StoppedAt, FinishedAt, ResumedAt = FinishedAt } = Status;
   const UndoCommand = Phase === 'complete' ? undoCommandOf(operation) : undefined;
+  const UndoSnapshots = Phase === 'complete' ? [...undoSnapshotsOf(operation)] : [];
   const promotedCopyAt = Status.PromotedAt === undefined ? undefined : Status.CopiedAt;
   const hasDowntime = Phase === 'complete' && StoppedAt !== undefined && ResumedAt !== undefined;
   return {
@@ -126,6 +128,7 @@ export function describeOperation(view: View, operation: VolumeOperation): Volum
     TotalBytes,
     OldCopies: oldCopiesOf(operation),
     ...(promotedCopyAt !== undefined && { WritesMissingSince: timeOfDay(view, promotedCopyAt) }),
+    ...(UndoSnapshots.length > 0 && { UndoSnapshots }),
     ...(UndoCommand !== undefined && { UndoCommand }),
     ...(hasDowntime && { StoppedMs: Math.round(ResumedAt - StoppedAt) }),
   };

@@ -14,7 +14,7 @@ import { serviceStatus } from '../../../status/index.ts';
 import type { View } from '../../../store/index.ts';
 import { apiError } from '../../errors.ts';
 import type { Exchange } from '../../http/exchange.ts';
-import type { QueryParams } from '../../http/query.ts';
+import { type QueryParams, strictFlag } from '../../http/query.ts';
 import { json } from '../../http/response.ts';
 import { findObject } from '../../lookup/objects.ts';
 import { consistentView, requireManager } from '../../manager/manager-access.ts';
@@ -23,6 +23,7 @@ import type { Handlers, ParameterOf } from '../handlers.ts';
 import { runInSlices } from '../slices.ts';
 import { readProtection } from '../volumes/protection.ts';
 import { DomainAnalysis, worstPerHost } from './domains.ts';
+import { RecentSurveys } from './recent-surveys.ts';
 import { describePrediction, findRisks } from './report.ts';
 import { type PredictionWithStandbys, predictWithStandbys, type Relocation, relocationsOf } from './standbys.ts';
 
@@ -42,6 +43,7 @@ type Analysis<Result> = (predict: Predict, initial: View) => Generator<undefined
 export function whatIfHandlers(ports: ApiPorts) {
   const scenarios = new Semaphore(MAX_CONCURRENT_SCENARIOS);
   const surveys = new Semaphore(MAX_CONCURRENT_SURVEYS);
+  const recentSurveys = new RecentSurveys(ports.clock);
 
   /** `prepare` validates the request against the current state, before the state is copied. */
   const analyze = <Result>(
@@ -58,8 +60,18 @@ export function whatIfHandlers(ports: ApiPorts) {
         signal,
       );
       const predict: Predict = (scenario) => predictWithStandbys(forecast, scenario, protection);
-      return json(await runInSlices(analysis(predict, forecast.view), signal));
+      return await runInSlices(analysis(predict, forecast.view), signal);
     }, signal);
+
+  const survey = (exchange: Exchange) =>
+    analyze(surveys, exchange, (view) => {
+      const permissions = exchange.identity?.permissions;
+      const Unconverged = unconvergedNames(view, permissions);
+      const domains = new DomainAnalysis(view, visibleView(view, permissions));
+      return function* (predict, initial) {
+        return { ...(yield* tryEachNode(predict, initial, domains)), Unconverged } satisfies Resilience;
+      };
+    });
 
   return {
     'GET /what-if': (exchange) =>
@@ -75,23 +87,19 @@ export function whatIfHandlers(ports: ApiPorts) {
             Unconverged,
           } satisfies WhatIf;
         };
-      }),
-    'GET /resilience': (exchange) =>
-      analyze(surveys, exchange, (view) => {
-        const permissions = exchange.identity?.permissions;
-        const Unconverged = unconvergedNames(view, permissions);
-        const domains = new DomainAnalysis(view, visibleView(view, permissions));
-        return function* (predict, initial) {
-          return { ...(yield* tryEachNode(predict, initial, domains)), Unconverged } satisfies Resilience;
-        };
-      }),
+      }).then(json),
+    'GET /resilience': async (exchange) => {
+      if (!strictFlag(exchange.queryParams, 'recent')) return json(await survey(exchange));
+      const view = await consistentView(ports.swarm, exchange.signal);
+      return json(await recentSurveys.get(view, exchange.identity?.permissions, () => survey(exchange)));
+    },
     'GET /nodes/{id}/drain-preview': (exchange) =>
       analyze(scenarios, exchange, (view) => {
         const { ID } = findObject(view, 'node', exchange.param('id'));
         return function* (predict) {
           return drainEffects(yield* predict({ drain: [ID] }));
         };
-      }),
+      }).then(json),
   } satisfies Handlers;
 }
 

@@ -17,7 +17,8 @@ export { checkRestarts, restartMembers } from './operations/restart.ts';
 export { planRotation, type RotationScope } from './operations/rotation.ts';
 export { type OperationRequest, submitOperation } from './operations/submit-operation.ts';
 export { inputAuthors, usedStoredVariables } from './plan/checkout/input-authors.ts';
-export { withoutVariables } from './plan/checkout/kept-variables.ts';
+export { withoutReplacedValues, withoutVariables } from './plan/checkout/kept-variables.ts';
+export { overriddenVariables } from './plan/checkout/overridden-variables.ts';
 export { manualChanges, onlyMoves, taskEffects } from './plan/effects/change-effects.ts';
 export {
   type Caller,

@@ -10,6 +10,7 @@ import {
   type Service,
   type ServiceSpec,
   taskNetworks,
+  withoutProject,
 } from '../../../../model/index.ts';
 import type { View } from '../../../../store/index.ts';
 import { payloadsOf } from '../../../services/rotated/index.ts';
@@ -51,7 +52,7 @@ export function liveContent(
     Services,
     Networks: [...networks.values()],
     Payloads: [...payloads.values()],
-    ...(Checkout && { Checkout }),
+    ...(Checkout && { Checkout: withoutProject(Checkout) }),
     ...(Inputs && { Inputs }),
   };
 }

@@ -47,6 +47,7 @@ const REPLACED_LINE_PREFIX = 'line ';
 const MAX_REPLACED_LINES = 1000;
 /** The key for those who have removed a whole file of variables other than `.env`. */
 const REMOVED_FILES_KEY = 'removed files';
+const PROJECT_KEY = 'project';
 const directoryKey = ({ Path, Image = '' }: ProjectDirectory) => `directory ${Path} ${Image}`;
 
 /** Returns the authors of a revision's inputs by their keys. */
@@ -183,6 +184,7 @@ class Attribution {
     this.#addPayloads();
     this.#addDirectories();
     this.#addBuilds();
+    this.#addProject();
     const groups = new Map<string, { Authors: readonly Author[]; Keys: string[] }>();
     for (const [key, authors] of this.#after) {
       const Authors = distinct(authors);
@@ -406,6 +408,23 @@ class Attribution {
         });
         this.#after.set(key, authors);
       }
+    }
+  }
+
+  /**
+   * Records the authors of the stored Compose files. The manager never reads those, so they need not match the services
+   * that their author has deployed. A deployment from them therefore gets no privilege that this author lacked.
+   */
+  #addProject(): void {
+    const project = this.#proposed.content.Checkout?.Project;
+    const earlier = this.#base?.Checkout?.Project;
+    const before = earlier === undefined ? [] : this.#authorsBefore(PROJECT_KEY);
+    if (this.#request.KeptProject) {
+      const authors = this.#inherit({ kind: 'variables', name: 'the stored Compose files', authors: before });
+      this.#after.set(PROJECT_KEY, equalCanonical(project, earlier) ? authors : [...authors, ...this.#user]);
+    } else if (project !== undefined) {
+      // A partial deployment copies the entries of the services that it leaves out.
+      this.#after.set(PROJECT_KEY, [...(this.#request.Partial ? this.#withTrust(before) : []), ...this.#user]);
     }
   }
 

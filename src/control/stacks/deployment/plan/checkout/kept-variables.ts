@@ -44,9 +44,19 @@ export function withoutVariables(record: CheckoutRecord, variables: readonly Sta
   };
 }
 
+/** Takes the values of the last deployment's shell out of its stored project, if `ruche env` has set those variables since. */
+export function withoutReplacedValues(base: RevisionContent, variables: readonly StackVariable[]): CheckoutRecord {
+  const { Checkout: record = {} } = base;
+  if (record.Project === undefined) return record;
+  const replaced = variables.filter((each) => each.Value !== undefined && isNewerThan(base, each));
+  const names = new Set(replaced.map(({ Name }) => Name));
+  const values = Object.entries(record.Project.Values ?? {}).filter(([name]) => !names.has(name));
+  return { ...record, Project: { ...record.Project, Values: Object.fromEntries(values) } };
+}
+
 /**
  * Takes the stored and the removed variables out of the deployed `.env`, if a request applies them but keeps the previous record of the
- * checkout, as the dashboard's does. A removal counts as deployed from now on, so the next deployment would otherwise bring the value back.
+ * checkout. A removal counts as deployed from now on, so the next deployment would otherwise bring the value back.
  */
 export function withUpdatedDotenv(proposed: ProposedRevision, { sent }: DeployRequest): ProposedRevision {
   const { view, stack, content } = proposed;

@@ -9,6 +9,7 @@ import {
   type RevisionService,
   type Service,
   type ServiceSpec,
+  withoutProject,
 } from '../../../../../model/index.ts';
 import { findingsAbout } from '../../../../runtime/write-context.ts';
 import { markClaims, withUserNamespace } from '../../../../services/writes/index.ts';
@@ -56,7 +57,8 @@ export function resolveNames(
       return keepsTasks ? desired : { ...desired, Spec: withUserNamespace(Spec) };
     }),
   );
-  const checkout = request.checkout ?? baseRevision(view, stack)?.content.Checkout;
+  const earlier = baseRevision(view, stack)?.content.Checkout;
+  const checkout = request.checkout ?? (earlier && withoutProject(earlier));
   const prepared = resolver.proposed('deploy', Services, checkout);
   const proposed = { ...prepared, findings: [...requested.findings, ...prepared.findings], source: request.source };
   const keepsOthers = request.isPartial || [...liveServices.keys()].some((name) => keepsService(request, name));

@@ -3,7 +3,6 @@ import {
   advise,
   type DataUpgrade,
   type Deployment,
-  equalCanonical,
   nameOf,
   type ReleaseBaseline,
   type RevisionContent,
@@ -56,6 +55,7 @@ import { previewFields } from './previews.ts';
 import { oneThenAllServices, planComparison } from './release-baselines.ts';
 import { blockedUpdateWarnings } from './replace-blocked-deployment.ts';
 import { expiredRecords, keptJobResults, newRevisions, revisionCreation } from './revision-history.ts';
+import { hasSameRecord } from './same-record.ts';
 
 export interface Submission {
   readonly changes: readonly ServiceChange[];
@@ -253,10 +253,9 @@ function isAlreadyRunning(
   running: RevisionContent,
   now: number,
 ): boolean {
-  // Store a new revision even if only the checkout metadata changed, because the next deployment compares against it.
-  const hasSameRecord = equalCanonical(recordOf(running), recordOf(content));
   const hasSameServices = changes.every(({ action }) => action === 'none') && hasSameOrder(running, content);
-  return hasSameRecord && hasSameServices && isStackReady(view, stack, now);
+  // Store a new revision even if only the checkout metadata changed, because the next deployment compares against it.
+  return hasSameRecord(running, content) && hasSameServices && isStackReady(view, stack, now);
 }
 
 /** Throws if the routes of a revision conflict, or if planning has found a reason to refuse it. */
@@ -273,16 +272,6 @@ function checkRevision(
   const findings = [...proposed.findings, ...(isRestoring ? [] : findUnusableData(view, changes))];
   if (origin === 'rollback') findings.push(...missingImageRefusals(proposed, changes));
   enforceRefusals(findings);
-}
-
-function recordOf({ Checkout = {}, Inputs }: RevisionContent) {
-  // Ignore notes and absolute paths, which can differ between two checkouts of the same release.
-  const { Notes: _notes, AbsolutePaths: _paths, ...record } = Checkout;
-  // Later plans must hide a command that now comes from a variable, even if its text has not changed.
-  const hiddenFields = Object.entries(Inputs?.VariableFields ?? {}).flatMap(([service, fields]) =>
-    Object.keys(fields).map((field) => `${service} ${field}`),
-  );
-  return { record, generation: Inputs?.VariablesGeneration ?? 0, hiddenFields: hiddenFields.sort() };
 }
 
 /**

@@ -1,14 +1,26 @@
 import { formatList } from '../../base/index.ts';
-import type { ClusterValue, KeptVariableFiles, Project, UntrustedValue, VariableUsage } from '../../compose/index.ts';
 import { COMMAND, equalCanonical, type VariableTemplate, withoutFallbacks } from '../../model/index.ts';
-import type { Checkout } from './checkout.ts';
+import type { UntrustedValue } from '../diagnostics.ts';
+import type { Project } from '../load/project.ts';
+import type { ClusterValue, KeptVariableFiles, VariableUsage } from '../load/variables.ts';
+import type { ProjectInputs } from './project-inputs.ts';
 
 type Line = Pick<ClusterValue, 'value' | 'template'>;
 /** The variables of a file, by name. */
 type Lines = ReadonlyMap<string, Line>;
 
+/** Returns the parts of a `ProjectRequest` that the cluster supplies. */
+export function clusterVariables(checkout: ProjectInputs) {
+  return {
+    keptVariableFiles: keptVariableFiles(checkout),
+    storedVariables: storedVariables(checkout),
+    removedVariables: removedVariables(checkout),
+    replacedLines: replacedDotenvLines(checkout),
+  };
+}
+
 /** Returns the deployed values of the `.env` and `env_file` files that a checkout does not have, by absolute path. */
-export function keptVariableFiles(checkout: Checkout): KeptVariableFiles {
+function keptVariableFiles(checkout: ProjectInputs): KeptVariableFiles {
   const files = new Map<string, ReadonlyMap<string, ClusterValue>>();
   for (const [path, lines] of deployedFiles(checkout)) {
     if (!checkout.usesDeployed(path)) continue;
@@ -20,7 +32,7 @@ export function keptVariableFiles(checkout: Checkout): KeptVariableFiles {
 }
 
 /** Returns the variables of `ruche env`. */
-export function storedVariables(checkout: Checkout): ReadonlyMap<string, ClusterValue> {
+function storedVariables(checkout: ProjectInputs): ReadonlyMap<string, ClusterValue> {
   const variables = new Map<string, ClusterValue>();
   const { Values, Templates } = checkout.deployed.Variables;
   for (const [name, line] of linesOf(Values, Templates))
@@ -29,14 +41,14 @@ export function storedVariables(checkout: Checkout): ReadonlyMap<string, Cluster
 }
 
 /** Returns the variables that a user other than an administrator has removed, each with its untrusted authors. */
-export function removedVariables(checkout: Checkout): ReadonlyMap<string, readonly string[]> {
+function removedVariables(checkout: ProjectInputs): ReadonlyMap<string, readonly string[]> {
   const { OtherAuthors, Variables } = checkout.deployed;
   const names = Object.keys(OtherAuthors?.Variables ?? {}).filter((name) => !Object.hasOwn(Variables.Values, name));
   return new Map(names.map((name) => [name, checkout.untrustedAuthors('Variables', name)]));
 }
 
 /** Returns the lines of the deployed `.env` that untrusted users have changed or removed, if the checkout relies on that file. */
-export function replacedDotenvLines(checkout: Checkout): UntrustedValue[] {
+function replacedDotenvLines(checkout: ProjectInputs): UntrustedValue[] {
   if (!checkout.usesDeployed('.env')) return [];
   const { OtherAuthors, Variables } = checkout.deployed;
   const lines = deployedFiles(checkout).get('.env');
@@ -56,7 +68,11 @@ export function replacedDotenvLines(checkout: Checkout): UntrustedValue[] {
  *
  * @param shell The environment of the command, which is not remembered.
  */
-export function compareVariables(checkout: Checkout, usage: VariableUsage, shell: ReadonlyMap<string, string>): void {
+export function compareVariables(
+  checkout: ProjectInputs,
+  usage: VariableUsage,
+  shell: ReadonlyMap<string, string>,
+): void {
   const deployed = deployedFiles(checkout);
   const stored = storedVariables(checkout);
   for (const [file, { kind, variables }] of usage.files) {
@@ -96,7 +112,7 @@ export function compareVariables(checkout: Checkout, usage: VariableUsage, shell
   recordDefinedVariables(checkout, usage);
 }
 
-function recordDefinedVariables({ deployed, definedVariables }: Checkout, usage: VariableUsage): void {
+function recordDefinedVariables({ deployed, definedVariables }: ProjectInputs, usage: VariableUsage): void {
   const inFiles = [...usage.files.values()].flatMap(({ variables }) => [...variables.keys()]);
   for (const name of [...Object.keys(deployed.Variables.Values), ...inFiles]) definedVariables.add(name);
 }
@@ -105,7 +121,7 @@ function recordDefinedVariables({ deployed, definedVariables }: Checkout, usage:
  * Warns about each stored variable for which a service gets another value from an `env_file`. Someone who has replaced a
  * leaked key must learn that the old one is still in use.
  */
-export function warnOfShadowedVariables(checkout: Checkout, { model, variableUsage }: Project): void {
+export function warnOfShadowedVariables(checkout: ProjectInputs, { model, variableUsage }: Project): void {
   const stored = storedVariables(checkout);
   const services = Object.values(model.services);
   for (const [file, { kind, variables }] of variableUsage.files) {
@@ -131,14 +147,14 @@ function isSameLine(a: Line | undefined, b: Line | undefined, stored: Lines): bo
   return equalCanonical(withoutFallbacks(a.template, isStored), withoutFallbacks(b.template, isStored));
 }
 
-function recordFile(checkout: Checkout, path: string, lines: Lines): void {
+function recordFile(checkout: ProjectInputs, path: string, lines: Lines): void {
   checkout.variableFiles.set(path, Object.fromEntries(Array.from(lines, ([name, { value }]) => [name, value])));
   const templates = [...lines].flatMap(([name, { template }]) => (template ? [[name, template] as const] : []));
   if (templates.length > 0) checkout.variableTemplates.set(path, Object.fromEntries(templates));
 }
 
 /** Takes what the stored variables override out of a `.env`. */
-function withoutStored(checkout: Checkout, lines: Lines, stored: Lines): Lines {
+function withoutStored(checkout: ProjectInputs, lines: Lines, stored: Lines): Lines {
   const isStored = (name: string) => stored.has(name);
   const differing = [...lines.keys()].filter(
     (name) => isStored(name) && !isSameLine(stored.get(name), lines.get(name), stored),
@@ -151,7 +167,7 @@ function withoutStored(checkout: Checkout, lines: Lines, stored: Lines): Lines {
   return remaining;
 }
 
-function recordStoredVariables(checkout: Checkout, { stored, overridden }: VariableUsage): void {
+function recordStoredVariables(checkout: ProjectInputs, { stored, overridden }: VariableUsage): void {
   for (const name of stored) checkout.usedVariables.add(name);
   // The revision records who has accepted a removal, as it does for a value, so that `--trust` is needed only once.
   for (const [name, authors] of removedVariables(checkout)) if (authors.length === 0) checkout.usedVariables.add(name);
@@ -167,7 +183,7 @@ function recordStoredVariables(checkout: Checkout, { stored, overridden }: Varia
     );
 }
 
-function requireCompleteFile(checkout: Checkout, path: string): void {
+function requireCompleteFile(checkout: ProjectInputs, path: string): void {
   if (checkout.usesDeployed(path) && !checkout.deployed.Record?.CompleteFiles?.includes(path))
     checkout.risks.add(
       `${path} is missing, and the cluster has only those of its variables that the project used before`,
@@ -176,7 +192,7 @@ function requireCompleteFile(checkout: Checkout, path: string): void {
 }
 
 /** `--env-file` takes the place of `.env` for one deployment only, so the next one must still find the deployed values. */
-function keepReplacedDotenv(checkout: Checkout, { files }: VariableUsage): void {
+function keepReplacedDotenv(checkout: ProjectInputs, { files }: VariableUsage): void {
   const lines: Lines = deployedFiles(checkout).get('.env') ?? new Map();
   const isReplaced = [undefined, 'option'].includes(files.get(checkout.absolute('.env'))?.kind);
   if (lines.size === 0 || !isReplaced || checkout.removes('.env')) return;
@@ -185,7 +201,7 @@ function keepReplacedDotenv(checkout: Checkout, { files }: VariableUsage): void 
 }
 
 function compareSuppliedVariables(
-  checkout: Checkout,
+  checkout: ProjectInputs,
   { files, lookups }: VariableUsage,
   shell: ReadonlyMap<string, string>,
 ): void {
@@ -202,7 +218,7 @@ function compareSuppliedVariables(
     checkout.risks.add(`${formatList(lost)} had a value from a file, and would now be empty or have the default`);
 }
 
-function deployedFiles({ deployed }: Checkout): Map<string, Lines> {
+function deployedFiles({ deployed }: ProjectInputs): Map<string, Lines> {
   const { VariableFiles = {}, VariableTemplates } = deployed.Record ?? {};
   const files = Object.entries(VariableFiles);
   return new Map(files.map(([path, values]) => [path, linesOf(values, VariableTemplates?.[path])]));

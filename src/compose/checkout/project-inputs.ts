@@ -1,0 +1,189 @@
+/** Compares the inputs of a project with those of the running release. See docs/design/checkouts.md. */
+import { formatList } from '../../base/index.ts';
+import type { DeployedCheckout, Plan } from '../../contract/index.ts';
+import {
+  type BuildRecord,
+  type CheckoutRecord,
+  isWithinPath,
+  parentStackOf,
+  payloadKey,
+  type StackRequest,
+  type StoredProject,
+  type VariableTemplate,
+} from '../../model/index.ts';
+import { relativePath, resolvePath } from '../files.ts';
+
+export const NOTHING_DEPLOYED: DeployedCheckout = {
+  Revision: 0,
+  Variables: { Generation: 0, Values: {} },
+  Payloads: [],
+  Directories: [],
+};
+
+export interface CheckoutFlags {
+  /** The paths, relative to the project, below which no deployed file is kept. */
+  readonly removeUntracked?: readonly string[];
+  readonly trust?: readonly string[];
+}
+
+type DirectoryRecord = NonNullable<CheckoutRecord['Directories']>[string];
+
+/**
+ * The inputs of the comparison, and what the steps for variables, single files and directories have found. A subclass
+ * says where the files are: in a checkout, or in the cluster.
+ */
+export abstract class ProjectInputs {
+  readonly stack: string;
+  /** The stack whose files `deployed` describes. It differs from `stack` for a preview. */
+  readonly deployedStack: string;
+  readonly deployed: DeployedCheckout;
+  readonly directory: string;
+  /** The paths of the files that this checkout does not have, and whose deployed content stays. */
+  readonly kept = new Set<string>();
+  /** The variable files and mounted directories that have deployed content. The manager checks who has supplied it. */
+  readonly keptPaths = new Set<string>();
+  /** The names of the stored variables that the project uses. */
+  readonly usedVariables = new Set<string>();
+  /** The names of the variables for which the project gets a value from any source. */
+  readonly variablesWithValues = new Set<string>();
+  /** The names of the variables that are stored for the stack or in one of its files, whether or not the project uses them. */
+  readonly definedVariables = new Set<string>();
+  readonly notes = new Set<string>();
+  /** The changes that need confirmation. */
+  readonly risks = new Set<string>();
+  readonly warnings = new Set<string>();
+  /** The variables without a value, if the running revision has no record of whether they had one. */
+  readonly unverifiedVariables = new Set<string>();
+  /** The volumes of the writable directories in which only tracked files change. */
+  readonly verifiedVolumes = new Set<string>();
+  /** The parts of the new revision's `CheckoutRecord`. */
+  readonly variableFiles = new Map<string, Readonly<Record<string, string>>>();
+  readonly variableTemplates = new Map<string, Readonly<Record<string, VariableTemplate>>>();
+  readonly completeFiles = new Set<string>();
+  readonly suppliedVariables = new Set<string>();
+  readonly payloadFiles = new Map<string, string>();
+  readonly directories = new Map<string, DirectoryRecord>();
+  readonly builds = new Map<string, BuildRecord>();
+  /** It is undefined if the Compose files cannot be deployed again without a checkout. */
+  project: StoredProject | undefined;
+  readonly #keptImages: string[] = [];
+  readonly #removals: readonly string[];
+  readonly #trustedUsers: readonly string[];
+
+  constructor(name: string, directory: string, deployed: DeployedCheckout, flags: CheckoutFlags) {
+    this.stack = name;
+    this.deployedStack = parentStackOf(name) ?? name;
+    this.#trustedUsers = flags.trust ?? [];
+    this.directory = directory;
+    // The manager tracks authors by the text of a path. Under a second spelling, such as "./.env" or "../site/.env",
+    // a file would reach this client with the authors of another one. Only the client knows all spellings.
+    const isCanonical = (path: string) => this.relative(path) === path;
+    this.deployed = {
+      ...deployed,
+      ...(deployed.Record && { Record: withVariableFiles(deployed.Record, isCanonical) }),
+    };
+    this.#removals = (flags.removeUntracked ?? []).map((path) => this.absolute(path));
+  }
+
+  /** Reports whether this client has a file. */
+  protected abstract exists(path: string): boolean;
+
+  /** Reports whether every checkout has the file that a path leads to, because Git tracks it. */
+  abstract tracks(path: string): boolean;
+
+  absolute(path: string): string {
+    return resolvePath(this.directory, path);
+  }
+
+  /** The project's own directory is the empty path. */
+  relative(path: string): string {
+    return relativePath(this.directory, this.absolute(path)).replace(/^\.$/, '');
+  }
+
+  /** Returns the users who have supplied an input from the cluster, without the caller, administrators and those of `--trust`. */
+  untrustedAuthors(kind: keyof NonNullable<DeployedCheckout['OtherAuthors']>, key: string): string[] {
+    const known = this.deployed.OtherAuthors?.[kind] ?? {};
+    const authors = (Object.hasOwn(known, key) ? known[key] : undefined) ?? ['unknown'];
+    return authors.filter((name) => !this.#trustedUsers.includes(name));
+  }
+
+  /** Reports whether the user has asked not to keep a deployed file. */
+  removes(path: string): boolean {
+    return this.#removals.some((removal) => isWithinPath(this.absolute(path), removal));
+  }
+
+  /** Reports whether the deployed version of an untracked file takes the place of a local one. */
+  usesDeployed(path: string): boolean {
+    return !this.exists(path) && !this.tracks(path) && !this.removes(path);
+  }
+
+  /** Notes that a service runs its deployed build. The manager checks who has supplied it. */
+  keepImage(service: string): void {
+    this.builds.set(service, this.deployed.Record?.Builds?.[service] ?? {});
+    this.#keptImages.push(service);
+  }
+
+  /**
+   * @param isPartial Whether services stay that this deployment has not examined. Their records stay too.
+   * @param notes The result of `noteDigests`.
+   */
+  requestFields(
+    isPartial: boolean,
+    notes: readonly string[] = [],
+    absolutePaths: readonly string[] = [],
+  ): StackRequest {
+    const earlier = isPartial ? this.deployed.Record : undefined;
+    const parts: CheckoutRecord = {
+      VariableFiles: Object.fromEntries(this.variableFiles),
+      VariableTemplates: Object.fromEntries(this.variableTemplates),
+      CompleteFiles: [...this.completeFiles].sort(),
+      SuppliedVariables: [...this.suppliedVariables].sort(),
+      PayloadFiles: { ...earlier?.PayloadFiles, ...Object.fromEntries(this.payloadFiles) },
+      Directories: { ...earlier?.Directories, ...Object.fromEntries(this.directories) },
+      Builds: { ...earlier?.Builds, ...Object.fromEntries(this.builds) },
+      Notes: notes,
+      AbsolutePaths: [...new Set([...(earlier?.AbsolutePaths ?? []), ...absolutePaths])].sort(),
+      Project: this.project ?? {},
+    };
+    const filled = Object.entries(parts).filter(([, part]) => Object.keys(part).length > 0);
+    return {
+      Checkout: Object.fromEntries(filled),
+      BaseRevision: this.deployed.Revision,
+      KeptPaths: [...this.keptPaths],
+      KeptImages: this.#keptImages,
+      Variables: {
+        Generation: this.deployed.Variables.Generation,
+        Names: [...this.usedVariables],
+        WithValues: [...this.variablesWithValues],
+      },
+      VerifiedVolumes: [...this.verifiedVolumes],
+    };
+  }
+
+  /** Returns the changes that need confirmation. They name files and variables, but have no content. */
+  risksOf(plan: Plan): string[] {
+    // Only the manager can compare the content of a secret.
+    const replaced = plan.Objects.flatMap(({ Kind, Name, Action }) => {
+      const path = this.payloadFiles.get(payloadKey(Kind, Name));
+      // A mounted file changes between a secret and a config with its mode.
+      const changesKind = Action === 'create' && this.deployed.Payloads.some((payload) => payload.Name === Name);
+      return path !== undefined && !this.kept.has(path) && (Action === 'update' || changesKind) ? path : [];
+    });
+    const risks = replaced.map((path) => `${path} is not in Git, and it differs from the deployed file`);
+    if (this.unverifiedVariables.size > 0 && changesSettings(plan))
+      risks.push(`${formatList([...this.unverifiedVariables])} may have had a value from a file that is missing here`);
+    return [...this.risks, ...risks];
+  }
+}
+
+/** Returns a record that has only the files of variables whose paths pass a test. */
+function withVariableFiles(record: CheckoutRecord, isIncluded: (path: string) => boolean): CheckoutRecord {
+  const files = Object.entries(record.VariableFiles ?? {}).filter(([path]) => isIncluded(path));
+  return { ...record, VariableFiles: Object.fromEntries(files) };
+}
+
+/** Reports whether a plan changes a field that can have a password inside a longer text, such as a URL. */
+function changesSettings({ Changes }: Plan): boolean {
+  const fields = Changes.flatMap(({ Fields }) => Fields);
+  return fields.some(({ Field, Action }) => Action === 'change' && /^(environment\.|command|entrypoint)/.test(Field));
+}
