@@ -72,8 +72,10 @@ describe('a recognized database', {
     const db = `${stack}_db`;
     const sql = (statements: string, client = server.admin) =>
       ruche(`exec -n ${db} sh -c`, [`printf '%s\\n' "$0" | { ${client}; }`, statements]);
-    const restore = (volume: string, ...flags: string[]) =>
-      ruche(`volume restore ${db} --snapshot latest --volume ${stack}_${volume} --yes`, ...flags);
+    async function restore(volume: string, ...flags: string[]): Promise<void> {
+      const dump = (await snapshots(db)).findLast(({ Kind }) => Kind === 'dump');
+      await ruche(`volume restore ${db} --snapshot ${dump?.ID} --volume ${stack}_${volume} --yes`, ...flags);
+    }
 
     async function deploy(volume: string, { clients = 1, labels = {} } = {}): Promise<string> {
       const volumes = [`${volume}:${server.directory}`, './init.sql:/docker-entrypoint-initdb.d/init.sql:ro'];
@@ -104,12 +106,9 @@ describe('a recognized database', {
       await ruche(`backup now ${db} --dump`);
       await sql("insert into orders values (2, 'after')");
       await deploy('second');
-      const dump = (await snapshots(db)).findLast(({ Kind }) => Kind === 'dump');
-      const load = (...flags: string[]) =>
-        ruche(`volume restore ${db} --snapshot ${dump?.ID} --volume ${stack}_second --yes`, ...flags);
-      await expect(load()).rejects.toThrow(/may have writes from after this dump.*--accept-data-loss/s);
+      await expect(restore('second')).rejects.toThrow(/may have writes from after this dump.*--accept-data-loss/s);
 
-      await load('--accept-data-loss');
+      await restore('second', '--accept-data-loss');
       expect(await sql('select note from orders order by id')).toBe('seed\nbefore');
       expect(await sql('select note from notes', server.reader)).toBe('né 🐝');
     });
