@@ -59,7 +59,7 @@ export const bench: Bench = {
         for (let round = 0; round < (quick ? 1 : 3); round++) {
           progress(`scale ${scale}, round ${round + 1}`);
           await deploy(15);
-          await ruche(`exec -n shop_db pgbench -U postgres --initialize --scale ${scale}`);
+          await ruche(`exec -n shop_db pgbench -U postgres --initialize --scale ${scale} postgres`);
           await ruche('exec -n shop_db psql -U postgres -c checkpoint');
           const startedAt = performance.now();
           await ruche('exec -n shop_plain sh -c', ['pg_dumpall -h db -U postgres | psql -q -U postgres']);
