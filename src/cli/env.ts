@@ -176,5 +176,9 @@ async function update(name: string, body: Update, flags: EnvFlags): Promise<void
   if (!flags.deploy) return;
   // The Compose loader would slow down the start of every other command.
   const { redeploy } = await import('./env-deploy.ts');
-  await redeploy(daemon, name, flags);
+  const named = body.Variables.map(({ Name }) => Name);
+  await redeploy(daemon, name, named, flags).catch((error: unknown) => {
+    printNote('The change of the variables stays stored for the next deployment.');
+    throw error;
+  });
 }

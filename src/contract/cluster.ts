@@ -652,6 +652,9 @@ export type WorkloadUsage = Type.Static<typeof workloadUsageSchema>;
 
 const trafficSample = named('TrafficSample', {
   Time: time(),
+  Seconds: integer(
+    'The time over which the rates are means. It is less than a step if the proxies ran only for a part of it.',
+  ),
   RequestRate: Type.Number({ description: 'The finished requests per second.' }),
   ErrorRate: Type.Number({ description: "The responses with a status of 5xx per second, including the proxy's own." }),
   ResponseMs: optional(

@@ -1172,8 +1172,57 @@ test('a variable that chooses other files needs a checkout', async () => {
   const web = `{image: busybox, volumes: ["./\${DIR:-conf}:/conf:ro"], secrets: [key]}`;
   write('laptop', { 'compose.yaml': `services: {web: ${web}}\nsecrets: {key: {file: "\${KEY:-password}"}}` });
   await deploy('laptop');
-  await expect(applyVariables('DIR=certs')).rejects.toThrow('the directories that web mounts must be uploaded');
-  await expect(applyVariables('DIR=conf', `KEY=${join(root, 'laptop/license')}`)).rejects.toThrow('does not exist');
+  await expect(applyVariables('DIR=certs')).rejects.toThrow('this change needs certs');
+  await expect(applyVariables('DIR=conf', `KEY=${join(root, 'laptop/license')}`)).rejects.toThrow('needs license');
+});
+
+test('a variable that leads to an optional file or to an unused line of .env needs a checkout', async () => {
+  const web = `{image: busybox, env_file: [{path: "\${STAGE:-db}.env", required: false}], hostname: "a\${ON:+\${PERSONAL}}"}`;
+  write('laptop', { 'compose.yaml': `services: {web: ${web}}`, 'other.env': 'A=1' });
+  await deploy('laptop');
+  await expect(applyVariables('STAGE=other')).rejects.toThrow('this change needs other.env');
+  await expect(applyVariables('STAGE=db', 'ON=1')).rejects.toThrow('this change also uses PERSONAL');
+  await applyVariables('STAGE=db', 'ON=1', 'PERSONAL=b');
+});
+
+test('setting or removing a variable replaces the value of a shell, and only deployed values of a shell are stored', async () => {
+  const tool = `{image: busybox, profiles: [tools], environment: {KEY: "\${KEY:-}"}, configs: [key]}`;
+  const web = `{image: busybox, environment: {MODE: "\${MODE:-dev}"}}`;
+  write('ci', { 'compose.yaml': `services: {web: ${web}, tool: ${tool}}\nconfigs: {key: {content: "k\${KEY:-}"}}` });
+  await env('set', 'MODE=prod');
+  vi.stubEnv('MODE', 'test');
+  vi.stubEnv('KEY', 'admin-key');
+  await deploy('ci');
+  expect(JSON.stringify(await storedProject())).not.toContain('admin-key');
+  await applyVariables('MODE=prod');
+  expect(await webEnvironment()).toEqual(['MODE=prod']);
+  await deploy('ci');
+  await env('rm', '--deploy', '--detach', '--yes', 'MODE');
+  await finish();
+  expect(await webEnvironment()).toEqual(['MODE=dev']);
+});
+
+test('applying one variable makes no other change without a question', async () => {
+  const service = `{image: busybox, environment: [MODE, REGION]}`;
+  write('laptop', { 'compose.yaml': `services: {web: ${service}, db: ${service}}` });
+  await deploy('laptop');
+  await env('set', 'REGION=south');
+  await expect(applyVariables('MODE=a')).rejects.toThrow('also applies earlier changes of REGION');
+  await applyVariables('MODE=a', '--yes');
+
+  const { Spec, Version } = await api.root('GET', '/services/site_db');
+  await api.root('POST', `/services/site_db/update?version=${Version.Index}`, {
+    ...Spec,
+    Mode: { Replicated: { Replicas: 0 } },
+  });
+  await expect(applyVariables('MODE=b')).rejects.toThrow('undoes manual changes of site_db');
+});
+
+test('a partial deployment with another .env leaves no files that would complete it', async () => {
+  await deploy('laptop');
+  write('laptop', { '.env': 'PASSWORD=other\nMODE=production\nREGION=north' });
+  await deploy('laptop', 'db', '--yes');
+  await expect(applyVariables('MODE=a')).rejects.toThrow('the cluster has no Compose files');
 });
 
 test('an edit that changes no service is stored, and a request without files leaves none', async () => {
@@ -1192,7 +1241,9 @@ test('an edit that changes no service is stored, and a request without files lea
 test('Compose files that an operator has stored gain no privileges through an administrator', async () => {
   const olga = await api.user('olga', { Role: 'operator', Stack: 'site' });
   const Texts = { 'compose.yaml': 'services: {web: {image: busybox, cap_add: [SYS_ADMIN]}}' };
-  const Checkout = { Project: { Directory: '/site', ComposeFiles: ['compose.yaml'], Texts } };
+  const VariableNames = ['COMPOSE_FILE', 'COMPOSE_PATH_SEPARATOR', 'COMPOSE_PROFILES'];
+  const searched = { MissingPaths: ['.env'], VariableNames };
+  const Checkout = { Project: { Directory: '/site', ComposeFiles: ['compose.yaml'], Texts, ...searched } };
   await api.send(olga, 'POST', `${STACK}/deploy`, { Services: [{ Spec: stackService('site_web') }], Checkout });
   await finish();
   await expect(applyVariables('MODE=prod', '--yes')).rejects.toThrow('olga supplied the stored Compose files');

@@ -44,9 +44,9 @@ async function readVolumes(daemon: DaemonAddress, stack: string, query: { window
   });
 }
 
-function describeTraffic({ Samples, StepSeconds }: Traffic, range: string): string {
+function describeTraffic({ Samples }: Traffic, range: string): string {
   const total = (field: 'RequestRate' | 'ErrorRate') =>
-    Math.round(StepSeconds * Samples.reduce((sum, sample) => sum + sample[field], 0));
+    Math.round(Samples.reduce((sum, sample) => sum + sample[field] * sample.Seconds, 0));
   const counts = `${plural(total('RequestRate'), 'request')} in the last ${range}, of which ${total('ErrorRate')} failed.`;
   const latest = Samples.findLast(({ MedianResponseMs }) => MedianResponseMs !== undefined);
   if (latest === undefined) return counts;

@@ -14,7 +14,7 @@ import {
 import type { Note } from '../diagnostics.ts';
 import { stackError } from '../errors.ts';
 import { type MemoryFile, memoryFiles } from '../files.ts';
-import { loadProject, loadVariableFile } from '../load/project.ts';
+import { loadProject, loadVariableFile, type Project } from '../load/project.ts';
 import { own } from '../records.ts';
 import { stackRequestOf } from '../translate/request.ts';
 import type { Stack, StackPayload, StackService } from '../translate/stack.ts';
@@ -61,11 +61,20 @@ export function redeploymentOf(
 
   const request = inputs.loadRequest();
   const loadedFiles = new RecordedFiles(request.files);
-  const project = loadProject({ ...request, files: loadedFiles });
+  /** A file that the cluster lacks may be the cause of an error, but also of another result. */
+  const checked = <T>(step: () => T): T => {
+    try {
+      return step();
+    } finally {
+      if (edits === undefined) requireKnownPaths(inputs);
+    }
+  };
+  const project = checked(() => loadProject({ ...request, files: loadedFiles }));
+  if (edits === undefined) requireKnownVariables(inputs, project);
   compareVariables(inputs, project.variableUsage, request.variables);
   warnOfShadowedVariables(inputs, project);
   const files = new RecordedFiles(inputs.translationFiles());
-  const translated = inputs.translate(project, files);
+  const translated = checked(() => inputs.translate(project, files));
   const sent = withKeptInputs(inputs, translated);
   const isPasted = stored.IsPasted === true;
   storeProject(inputs, { request, project, loadedFiles, files, link: inputs.link(), translated, sent, isPasted });
@@ -96,6 +105,21 @@ export function redeploymentOf(
 
 const hasEntries = (map: object = {}): boolean => Object.keys(map).length > 0;
 const needsCheckout = (reason: string) => stackError('compose-needs-checkout', { reason });
+
+function requireKnownPaths({ stored, missingPaths }: StoredInputs): void {
+  const unknown = [...missingPaths].filter((path) => !stored.MissingPaths?.includes(path));
+  if (unknown.length > 0 && !stored.IsPasted)
+    throw needsCheckout(`this change needs ${formatList(unknown)}, which the cluster does not have`);
+}
+
+/** Of an untracked `.env`, the cluster has only the lines that were used. */
+function requireKnownVariables({ stored, deployed }: StoredInputs, { variableUsage }: Project): void {
+  const isKnown = (name: string) =>
+    stored.VariableNames?.includes(name) || Object.hasOwn(deployed.Variables.Values, name);
+  const unknown = [...variableUsage.lookups].filter(([name, hasValue]) => !hasValue && !isKnown(name));
+  const names = formatList(unknown.map(([name]) => name));
+  if (unknown.length > 0) throw needsCheckout(`this change also uses ${names}, for which the cluster has no value`);
+}
 
 /** The user has just supplied an added `.env`, so its lines replace the values of an earlier shell. */
 function withEdits(

@@ -12,7 +12,7 @@ import {
 } from '../../model/index.ts';
 import { problemsOf } from '../diagnostics.ts';
 import type { FileInfo, ProjectFiles } from '../files.ts';
-import type { Project, ProjectRequest } from '../load/project.ts';
+import { loadProject, type Project, type ProjectRequest } from '../load/project.ts';
 import { entriesOf, itemsOf, type Tree, textOf } from '../load/tree.ts';
 import type { PathOptions } from '../translate/context.ts';
 import type { Stack, StackService } from '../translate/stack.ts';
@@ -67,7 +67,7 @@ export function storeProject(inputs: ProjectInputs, steps: Translated): void {
   const stored = describeProject(inputs, steps);
   const earlier = inputs.deployed.Record?.Project;
   // The services that a partial deployment leaves out still run what the earlier files and values have made of them.
-  const keepsOthers = earlier !== undefined && hasSameSources(earlier, stored);
+  const keepsOthers = earlier !== undefined && hasSameSources(earlier, stored) && hasSameVariableFiles(inputs);
   if (steps.sent.isPartial && !keepsOthers) return;
 
   const result = withServices(inputs, steps, stored);
@@ -83,16 +83,16 @@ function withServices(
   const earlier = inputs.deployed.Record?.Project;
   const repeated = translateAgain(inputs, stored);
   const specsOf = ({ services }: Stack) => services.map(({ spec }) => spec);
-  if (repeated === undefined || !equalCanonical(specsOf(repeated), specsOf(steps.translated)))
+  if (repeated === undefined || !equalCanonical(specsOf(repeated.stack), specsOf(steps.translated)))
     return { obstacle: 'they give other services without this checkout' };
 
-  const entries = repeated.services.flatMap((service) => {
+  const entries = repeated.stack.services.flatMap((service) => {
     const name = service.spec.Name ?? '';
     const sent = steps.sent.services.find(({ key }) => key === service.key);
     const entry = sent ? describeService(inputs, service, sent) : earlier?.Services?.[name];
     return entry === undefined ? [] : [[name, entry] as const];
   });
-  const project = { ...stored, Services: Object.fromEntries(entries) };
+  const project = { ...stored, ...repeated.searched, Services: Object.fromEntries(entries) };
   if (new TextEncoder().encode(JSON.stringify(project)).length > MAX_STORED_PROJECT_BYTES)
     return { obstacle: `they are larger than ${formatBytes(MAX_STORED_PROJECT_BYTES)}` };
   return { project };
@@ -103,11 +103,24 @@ function hasSameSources(a: StoredProject, b: StoredProject): boolean {
   return equalCanonical(sourcesOf(a), sourcesOf(b));
 }
 
+function hasSameVariableFiles({ variableFiles, deployed }: ProjectInputs): boolean {
+  const linesOf = (files: Iterable<readonly [string, object]>) =>
+    Object.fromEntries([...files].filter(([, lines]) => Object.keys(lines).length > 0));
+  return equalCanonical(linesOf(variableFiles), linesOf(Object.entries(deployed.Record?.VariableFiles ?? {})));
+}
+
 /** Returns `undefined` if the stored files are rejected. */
-function translateAgain(inputs: ProjectInputs, stored: StoredProject): Stack | undefined {
+function translateAgain(
+  inputs: ProjectInputs,
+  stored: StoredProject,
+): { stack: Stack; searched: StoredProject } | undefined {
   const { Checkout: record = {} } = inputs.requestFields(false);
   try {
-    return new StoredInputs(inputs.stack, { ...inputs.deployed, Record: record }, stored).translate();
+    const later = new StoredInputs(inputs.stack, { ...inputs.deployed, Record: record }, stored);
+    const project = loadProject(later.loadRequest());
+    const stack = later.translate(project);
+    const VariableNames = [...project.variableUsage.lookups.keys()];
+    return { stack, searched: { MissingPaths: [...later.missingPaths], VariableNames } };
   } catch (error) {
     if (problemsOf(error).length === 0) throw error;
     return undefined;
@@ -140,7 +153,7 @@ function describeProject(inputs: ProjectInputs, steps: Translated): StoredProjec
     ComposeFiles: project.mainFiles.map((path) => inputs.relative(path)),
     Profiles: request.profiles ?? [],
     Texts: Object.fromEntries(texts),
-    Values: temporaryValues(request, project),
+    Values: temporaryValues(steps),
     Files: Object.fromEntries(found),
     Payloads: Object.fromEntries(payloads),
     Volumes: [...new Set(directories.filter(({ kind }) => kind === 'data').map(({ volume }) => volume))],
@@ -161,7 +174,7 @@ function describeFile({ kind, sizeBytes, mode, owner }: FileInfo): StoredFile {
  * Returns the variables that the project has taken from the shell or from `--env-file`. A value is withheld unless the
  * services contain it anyway, so a token for a build stays on the client.
  */
-function temporaryValues(request: ProjectRequest, project: Project): Record<string, string> {
+function temporaryValues({ request, project, translated }: Translated): Record<string, string> {
   const { files, lookups, references } = project.variableUsage;
   const named = [...files.values()].filter(({ kind }) => kind === 'option');
   const ofFiles = named.flatMap(({ variables }) =>
@@ -170,7 +183,10 @@ function temporaryValues(request: ProjectRequest, project: Project): Record<stri
   const environments = Object.values(project.model.services).flatMap(({ environment = {} }) =>
     Object.values(environment),
   );
-  const deployedText = [...deployedTexts(project.source), ...environments].join('\0');
+  const contents = translated.configs.flatMap((config) =>
+    config.kind === 'managed' && !config.file ? new TextDecoder().decode(config.content) : [],
+  );
+  const deployedText = [...deployedTexts(project, project.source), ...environments, ...contents].join('\0');
 
   const values = new Map<string, string>();
   for (const [name, value] of new Map([...ofFiles, ...request.variables])) {
@@ -183,14 +199,18 @@ function temporaryValues(request: ProjectRequest, project: Project): Record<stri
   return Object.fromEntries(values);
 }
 
-/** Returns the substituted texts of the files, without the arguments of builds and without extensions. */
-function deployedTexts(tree: Tree, parent?: string): string[] {
-  const isDeployed = (key: string) => (key.startsWith('x-') ? key === 'x-ruche' : parent !== 'build' || key !== 'args');
+/** Returns the substituted texts of the files, without disabled services, build arguments, contents of configs and extensions. */
+function deployedTexts(project: Project, tree: Tree, parent?: string): string[] {
+  const isDeployed = (key: string) => {
+    if (parent === 'services') return !project.disabledServices.includes(key);
+    if (key.startsWith('x-')) return key === 'x-ruche';
+    return key !== 'content' && (parent !== 'build' || key !== 'args');
+  };
   const entries = [...entriesOf(tree)].filter(([key]) => isDeployed(key));
   return [
     textOf(tree) ?? '',
-    ...itemsOf(tree).flatMap((item) => deployedTexts(item)),
-    ...entries.flatMap(([key, child]) => [key, ...deployedTexts(child, key)]),
+    ...itemsOf(tree).flatMap((item) => deployedTexts(project, item)),
+    ...entries.flatMap(([key, child]) => [key, ...deployedTexts(project, child, key)]),
   ];
 }
 

@@ -2,7 +2,7 @@
 import type { DeployedCheckout } from '../../contract/index.ts';
 import { payloadFiles, type StoredFile, type StoredProject } from '../../model/index.ts';
 import { type FileInfo, type MemoryFile, memoryFiles, type ProjectFiles } from '../files.ts';
-import { loadProject, type Project, type ProjectRequest } from '../load/project.ts';
+import type { Project, ProjectRequest } from '../load/project.ts';
 import type { ClusterValue } from '../load/variables.ts';
 import type { Stack, StackService } from '../translate/stack.ts';
 import { translateProject } from '../translate/translate.ts';
@@ -19,6 +19,8 @@ export const WITHHELD_VALUE = 'withheld-value-of-the-shell';
 export class StoredInputs extends ProjectInputs {
   readonly stored: StoredProject;
   readonly added: ProjectFiles;
+  /** The paths that were looked for, and that are neither stored nor added. */
+  readonly missingPaths = new Set<string>();
   readonly #texts: ProjectFiles;
 
   /** @param added By the path in the project. They replace stored files. */
@@ -54,7 +56,10 @@ export class StoredInputs extends ProjectInputs {
     const { ComposeFiles, Profiles, Values = {} } = this.stored;
     const sourceOf = (path: string) => (this.#isAdded(path) ? this.added : this.#texts);
     return {
-      files: { stat: (path) => sourceOf(path).stat(path), read: (path) => sourceOf(path).read(path) },
+      files: {
+        stat: (path) => sourceOf(path).stat(path) ?? this.#noteMissing(path),
+        read: (path) => sourceOf(path).read(path),
+      },
       variables: new Map(Object.entries(Values)),
       workingDirectory: this.directory,
       composeFiles: ComposeFiles,
@@ -70,9 +75,14 @@ export class StoredInputs extends ProjectInputs {
     const recorded = Object.entries(this.stored.Files ?? {});
     const known = new Map(recorded.map(([path, file]) => [this.absolute(path), fileInfoOf(file)]));
     return {
-      stat: (path) => (this.#isAdded(path) ? undefined : known.get(path)) ?? this.added.stat(path),
+      stat: (path) =>
+        (this.#isAdded(path) ? undefined : known.get(path)) ?? this.added.stat(path) ?? this.#noteMissing(path),
       read: (path) => (this.#isAdded(path) ? this.added.read(path) : KEPT_CONTENT),
     };
+  }
+
+  #noteMissing(path: string): undefined {
+    this.missingPaths.add(this.relative(path));
   }
 
   link() {
@@ -80,7 +90,7 @@ export class StoredInputs extends ProjectInputs {
     return Path && Target ? { path: Path, target: Target } : undefined;
   }
 
-  translate(project: Project = loadProject(this.loadRequest()), files = this.translationFiles()): Stack {
+  translate(project: Project, files = this.translationFiles()): Stack {
     const { HostPaths: hostPaths, Record: record } = this.deployed;
     const paths = { hostPaths, projectPaths: record?.AbsolutePaths, link: this.link() };
     return translateProject(project, files, new Set(this.stored.Volumes), paths);

@@ -54,6 +54,10 @@ export const storedProjectSchema = struct('ruche.StoredProject', {
   Values: map(string()),
   /** The attributes of the files and directories that the translation has found. */
   Files: map(storedFileSchema),
+  /** The paths that a translation of this project looks for in vain. Only a checkout knows whether any other path exists. */
+  MissingPaths: list(string()),
+  /** The variables that it looks up. Only a checkout knows whether `.env` has any other one. */
+  VariableNames: list(string()),
   /** The path of the file of each secret and config, by its `payloadKey`. */
   Payloads: map(string()),
   /** The volumes of the writable directories. */

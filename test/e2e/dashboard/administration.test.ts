@@ -87,7 +87,7 @@ describe('the administration pages', { timeout: TEST_TIMEOUT_MS }, () => {
       'node1',
       `service update -d --replicas 1 --network-add shop_network --publish-add 18471:80 ${files} ${volume} shop_web`,
     );
-    await row(/shop_config shop shop_web/).waitFor();
+    await row(/shop_config 1 shop shop_web/).waitFor();
     await visit('/services/shop_web/logs');
     await see(`first ${HOSTILE}`);
     await visit('/networks');
@@ -112,7 +112,9 @@ describe('the administration pages', { timeout: TEST_TIMEOUT_MS }, () => {
     await visit('/secrets/shop_secret.v2');
     await row(/shop_web .*\/run\/secrets\/password 0:0 0400/).waitFor();
     expect(await admin.content()).not.toContain('sécond');
-    await visit('/secrets/shop_secret');
+    await row(/shop_secret Earlier/)
+      .getByRole('link')
+      .click();
     await button('Remove shop_secret').click();
     await see('cannot roll back without it: shop_web');
     await submit();

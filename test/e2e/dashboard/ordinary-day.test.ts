@@ -220,6 +220,7 @@ describe('the ordinary day', { ...requiresBtrfs, timeout: TEST_TIMEOUT_MS }, () 
     await expect
       .poll(() => ruche('stack usage shop'), { timeout: WAIT_MS })
       .toMatch(/99TH\nGET shop.test\/cgi-bin\/slow\/\* +2 /);
+    await expect.poll(() => ruche('stack usage shop --range week'), { timeout: WAIT_MS }).toMatch(/^[3-5] requests/);
     await open('/stacks/shop');
     await see(page.getByRole('row').filter({ hasText: 'GET shop.test/cgi-bin/slow/*' }), /^\d{3,} ms$/);
     await page.getByRole('heading', { name: 'Median response time' }).waitFor();

@@ -18,6 +18,7 @@ import {
 import {
   addUsage,
   clockOffsetMs,
+  countSamples,
   isIngressNode,
   MAX_USAGE_SAMPLES,
   meanUsage,
@@ -201,6 +202,7 @@ async function collectTraffic(ports: ApiPorts, view: View, query: UsageQuery): P
   );
   const Samples = Array.from(rates.byAge.values(), (point) => ({
     ...toSample([], point, query),
+    Seconds: (countSamples(point.slots ?? [1]) * USAGE_INTERVAL_MS) / 1_000,
     ...describeTraffic(point.values),
     ...describeResponseTimes(histogram.map(({ byAge }) => byAge.get(point.age))),
   }));

@@ -87,8 +87,7 @@ export function decideVariableChange(view: View, stack: string, change: Variable
     const { Value, Template } = content;
     const old = variables.get(Name);
     const isSame = old?.Value === Value && equalCanonical([old.Template ?? {}, old.Authors], [Template ?? {}, Authors]);
-    // Setting a copy to its own value confirms it, so that it is no longer listed as a copy.
-    if (isSame && !isCopy(old)) continue;
+    if (isSame && !gainsFromRepetition(old, base)) continue;
     variables.set(Name, {
       Name,
       ...(Value !== null && { Value }),
@@ -252,6 +251,11 @@ function staleCopyWarning(
 /** Reports whether the value of a variable has probably been substituted into a text. */
 function containsValue(text: string | undefined, value: string): boolean {
   return value.length >= MIN_RECOGNIZED_CHARACTERS && text !== undefined && text.includes(value);
+}
+
+/** Setting a copy to its own value confirms it. If a shell has overridden a value, setting it again ends that. */
+function gainsFromRepetition(variable: StackVariable, base: RevisionContent | undefined): boolean {
+  return isCopy(variable) || Object.hasOwn(base?.Checkout?.Project?.Values ?? {}, variable.Name);
 }
 
 /** Reports whether version 0.5 has copied a variable from the deployed `.env`, without anyone having named it. */

@@ -44,11 +44,11 @@ export function withoutVariables(record: CheckoutRecord, variables: readonly Sta
   };
 }
 
-/** Takes the values of the last deployment's shell out of its stored project, if `ruche env` has set those variables since. */
+/** Takes the values of the last deployment's shell out of its stored project, if `ruche env` has changed those variables since. */
 export function withoutReplacedValues(base: RevisionContent, variables: readonly StackVariable[]): CheckoutRecord {
   const { Checkout: record = {} } = base;
   if (record.Project === undefined) return record;
-  const replaced = variables.filter((each) => each.Value !== undefined && isNewerThan(base, each));
+  const replaced = variables.filter((each) => isNewerThan(base, each));
   const names = new Set(replaced.map(({ Name }) => Name));
   const values = Object.entries(record.Project.Values ?? {}).filter(([name]) => !names.has(name));
   return { ...record, Project: { ...record.Project, Values: Object.fromEntries(values) } };
