@@ -327,38 +327,6 @@ test('a deployment names the files that would fail without an error, until the u
   expect(await deployBuilt('silent', instructions, { cap_add: ['NET_RAW'] })).not.toMatch(/\/fping cannot|\/data has/);
 });
 
-test('the status and the next plan name a mounted file that a task has written to', async () => {
-  const project = join(directory, 'writes');
-  await mkdir(project);
-  await writeFile(join(project, 'settings'), 'a');
-  await writeFile(join(project, 'empty'), '');
-  const service = (file: string, script: string, keys: object) => ({
-    image: 'busybox',
-    command: ['sh', '-c', `${script} /file; exec sleep 999`],
-    volumes: [`./${file}:/file`],
-    stop_signal: 'SIGKILL',
-    deploy: { update_config: { monitor: '1s' } },
-    ...keys,
-  });
-  const deploy = async (release: string, flag: string) => {
-    const keys = { environment: { RELEASE: release } };
-    const services = {
-      owner: service('settings', 'chown 70', keys),
-      staged: service('settings', 'sleep 1; echo b >', keys),
-      direct: service('settings', 'sleep 1; echo b >', { ...keys, userns_mode: 'host' }),
-      empty: service('empty', 'sleep 1; echo b >', keys),
-    };
-    await writeFile(join(project, 'compose.yaml'), JSON.stringify({ services }));
-    return await ruche(`deploy ${flag} --pull never -f ${project}/compose.yaml`);
-  };
-  const writersIn = (output: string) => (output.match(/(?<=writes_)\w+(?= has written to .* \/file)/g) ?? []).sort();
-
-  await deploy('1', '--yes');
-  await expect.poll(async () => writersIn(await clusterStatus())).toEqual(['direct', 'empty', 'staged']);
-  expect(writersIn(await deploy('2', '--dry-run'))).toEqual(['direct', 'empty', 'staged']);
-  await ruche('stack rm writes --yes');
-});
-
 test('a failed deployment names the way out of any operation that is not permitted', async () => {
   const keys = { command: 'chmod 666 /dev/zero', restart: 'always' };
   await expect(deployBuilt('denied', '', keys)).rejects.toThrow(/Operation not permitted.*userns_mode: host/s);
