@@ -33,6 +33,7 @@ const SLOW_MARKER = '// @slow';
 const LONG_SIMULATION_FILES: readonly string[] = [
   'src/raft/mutation.test.ts',
   'test/sim/cli/soak.test.ts',
+  'test/sim/clones.test.ts',
   'test/sim/failover.test.ts',
   'test/sim/multi-manager.test.ts',
   'test/sim/overload.test.ts',

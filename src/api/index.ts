@@ -42,6 +42,7 @@ export type {
   SwarmMembership,
   TunnelsPort,
 } from './ports.ts';
+export { cloneHandlers } from './v1/clones/routes.ts';
 export { dnsChallengeMethod } from './v1/ingress/dns-challenge.ts';
 export { stackOperationHandlers } from './v1/operations/routes.ts';
 export { rotationHandlers } from './v1/rotation/routes.ts';

@@ -12,6 +12,7 @@ import { quietOption } from './options.ts';
 import { formatUtcTime, printNote, writeOutput } from './output.ts';
 import { version } from './version.ts';
 import { type BackupFlags, backUp, backUpEverything, listBackups, withBackupOptions } from './volume/backup.ts';
+import { registerDrill } from './volume/drill.ts';
 import { usageError } from './volume/errors.ts';
 import { registerRepository } from './volume/repository.ts';
 import { type VerifyFlags, verifyRepository } from './volume/verify.ts';
@@ -54,6 +55,7 @@ export function registerBackup(program: Command): void {
       const summary = await readBackup(file, await readPassphrase(options));
       writeOutput(`${file} is valid: ${formatSummary(summary)}\n`);
     });
+  registerDrill(backup);
   registerRepository(backup);
 }
 

@@ -9,6 +9,7 @@ import {
   type PullPolicy,
   parsePreviewStack,
   pullPolicies,
+  type StackRequest,
 } from '../model/index.ts';
 import { resolveDaemon, withConnection } from './connection.ts';
 import type { ProjectFlags } from './deploy-project.ts';
@@ -34,6 +35,7 @@ interface DeployFlags extends ProjectFlags, SubmitFlags, LocalDataFlags, OutputF
   readonly upgradeData?: string[];
   readonly ingress: boolean;
   readonly withData?: true;
+  readonly rehearse?: boolean;
   readonly cache?: boolean;
   /** See `planAndApply`. */
   readonly isAgreed?: boolean;
@@ -86,6 +88,13 @@ export function registerDeploy(program: Command): void {
         'What happens to a file in a mounted directory that the application has changed too',
       ).choices(conflictResolutions),
     )
+    .addOption(
+      new Option(
+        '--rehearse',
+        "First try the release's jobs and its changed services with data on a sealed copy of that data. With --dry-run, stop there",
+      ).conflicts(['preview', 'offline']),
+    )
+    .option('--no-rehearse', 'Ignore the key "rehearse" of x-ruche')
     .option('--allow-empty-volumes', 'Create the missing volumes even if a node that may have them does not respond')
     .option(
       '--upgrade-data <service>',
@@ -109,6 +118,12 @@ export function registerDeploy(program: Command): void {
 
 function snapshotChoice({ snapshot }: DeployFlags) {
   return snapshot === false ? { SkipsSnapshots: true } : {};
+}
+
+/** An option overrides the key of the file. The key does not apply to a dry run, which would no longer be quick. */
+function withRehearsal({ Rehearse, ...request }: StackRequest, { rehearse, dryRun }: DeployFlags): StackRequest {
+  if (rehearse) return { ...request, Rehearse: 'always' };
+  return Rehearse === undefined || rehearse === false || dryRun ? request : { ...request, Rehearse };
 }
 
 export async function deploy(services: readonly string[], flags: DeployFlags): Promise<void> {
@@ -177,7 +192,7 @@ export async function deploy(services: readonly string[], flags: DeployFlags): P
     ...(unversioned.length > 0 && { UnversionedVolumes: unversioned.map(({ volume }) => volume) }),
     ...(unversioned.some(({ isInCheckout }) => isInCheckout) && { IsCheckout: true }),
   };
-  const request = { ...stackRequestOf(built.stack, flags.pull), ...fields };
+  const request = withRehearsal({ ...stackRequestOf(built.stack, flags.pull), ...fields }, flags);
   const body = flags.withRegistryAuth ? await withRegistryAuth(request) : request;
   const preview = parsePreviewStack(stack.name);
   const mayBeClone =

@@ -425,6 +425,10 @@ export const cliError = defineErrors({
     message: ({ cause }: { cause: unknown }) =>
       `the output of the command may be incomplete, and the command may still run: ${messageOf(cause)}`,
   },
+  'clone-ended': {
+    kind: 'unavailable',
+    message: ({ reason }: { reason: string }) => `the copy cannot be used: ${reason}`,
+  },
   'exec-session-ended': { kind: 'unavailable', message: () => 'the session ended while the command was still running' },
   'history-name-empty': {
     kind: 'invalid',

@@ -1,33 +1,91 @@
-import type { Command } from 'commander';
+import { type Command, Option } from 'commander';
 import { RucheError } from '../base/index.ts';
-import { callApi, fetchApi, responseError, upgradeApi } from '../client/index.ts';
+import { callApi, type DaemonAddress, fetchApi, responseError, upgradeApi } from '../client/index.ts';
+import { describeCloneResults, v1 } from '../contract/index.ts';
 import { connectStandardStreams, printFailureHint } from './attach.ts';
+import { CLONE_START_OPTIONS, CloneSession, describeCloneData } from './clone.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
 import { BROKEN_PIPE_STATUS } from './exit-status.ts';
-import { writeError } from './output.ts';
+import { collect, parseTime } from './options.ts';
+import { printable, printNote, writeError } from './output.ts';
 import { type ProcessFlags, streamsOf, withProcessOptions } from './process-options.ts';
 import { pickContainer } from './tasks.ts';
 
-type ExecFlags = ConnectionOptions & ProcessFlags;
+interface ExecFlags extends ConnectionOptions, ProcessFlags {
+  /** An RFC 3339 time. */
+  readonly at?: string;
+  readonly snapshot?: readonly string[];
+  readonly fromTrash?: true;
+}
 
 /** Registers `ruche exec`, which exits with the status of the command that it runs. */
 export function registerExec(program: Command): void {
   withProcessOptions(withConnection(program.command('exec <service-or-task> [command...]')))
     .summary('Run a command in a running task')
     .description('Run a command (default: sh) in a running task of a service, on any node')
+    .option(
+      '--at <time>',
+      'Run it in a sealed, temporary copy with the data of this time, such as 10m (ago)',
+      parseTime,
+    )
+    .addOption(
+      new Option('--snapshot <id>', 'Run it in such a copy with the data of this snapshot or backup (repeatable)')
+        .argParser(collect)
+        .conflicts(['at', 'fromTrash']),
+    )
+    .option(
+      '--from-trash',
+      'Run it in such a copy with the data that a failover or a restore has set aside last, or first after --at',
+    )
     .action(execute);
 }
 
 async function execute(name: string, words: readonly string[], flags: ExecFlags): Promise<void> {
-  const { stdout, stderr } = process;
-  const { interactive, tty } = streamsOf(flags);
-  const { env = [] } = flags;
   const command = words[0] === '--' ? words.slice(1) : words;
   if (command[0]?.startsWith('-')) throw cliError('exec-option-misplaced', { option: command[0] });
   const daemon = await resolveDaemon(flags);
+  if (flags.at !== undefined || flags.snapshot !== undefined || flags.fromTrash)
+    return await executeInClone(daemon, name, command, flags);
   const container = await pickContainer(daemon, name);
-  if (tty && stderr.isTTY && container !== name) writeError(`Using task ${container}\n`);
+  if (streamsOf(flags).tty && process.stderr.isTTY && container !== name) writeError(`Using task ${container}\n`);
+  await executeIn(daemon, container, command, flags, () => process.exit(BROKEN_PIPE_STATUS));
+}
+
+async function executeInClone(daemon: DaemonAddress, name: string, command: readonly string[], flags: ExecFlags) {
+  const body = { Service: name, At: flags.at, Snapshots: flags.snapshot, FromTrash: flags.fromTrash };
+  const started = await fetchApi(daemon, v1('POST /clones', { body }), CLONE_START_OPTIONS);
+  await using session = new CloneSession(daemon, started);
+  const heading = `Opening a sealed copy of ${name}, which is deleted when the command ends:`;
+  for (const line of [heading, ...describeCloneData(started)]) printNote(line);
+  const clone = await session.follow();
+  if (clone.State !== 'open' || clone.Service === undefined) {
+    for (const line of describeCloneResults(clone)) printNote(line);
+    throw cliError('clone-ended', { reason: printable(clone.Message ?? clone.State) });
+  }
+  const requireClone = async () => {
+    const reason = await session.findEnd();
+    if (reason !== undefined) throw cliError('clone-ended', { reason: printable(reason) });
+  };
+  try {
+    const container = await pickContainer(daemon, clone.Service);
+    await executeIn(daemon, container, command, flags, () => session.abandon(BROKEN_PIPE_STATUS));
+  } finally {
+    // A command can exit with 0 when its container is stopped, although its output is incomplete.
+    await requireClone();
+  }
+}
+
+async function executeIn(
+  daemon: DaemonAddress,
+  container: string,
+  command: readonly string[],
+  flags: ExecFlags,
+  onBrokenPipe: () => void,
+): Promise<void> {
+  const { stdout } = process;
+  const { interactive, tty } = streamsOf(flags);
+  const { env = [] } = flags;
   const terminal = { Tty: tty, ...(tty && stdout.isTTY && { ConsoleSize: [stdout.rows, stdout.columns] }) };
   const body = {
     ...terminal,
@@ -45,7 +103,7 @@ async function execute(name: string, words: readonly string[], flags: ExecFlags)
     hasTerminal: tty,
     hasInput: interactive,
     path: `/exec/${Id}`,
-    onBrokenPipe: () => process.exit(BROKEN_PIPE_STATUS),
+    onBrokenPipe,
   }).catch((cause: unknown) => {
     const isExplained = cause instanceof RucheError && cause.code !== 'manager-silent';
     throw isExplained ? cause : cliError('exec-stream-failed', { cause });

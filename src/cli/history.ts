@@ -31,7 +31,7 @@ export function registerHistory(program: Command): void {
     .option('--node <node>', 'Show only this node and the failures on it')
     .option(
       '--kind <kinds>',
-      'Show only these kinds, separated by commas: failure, deployment, scaling, failover, node, condition',
+      'Show only these kinds, separated by commas: failure, deployment, scaling, failover, node, condition, drill',
     )
     .option('-n, --limit <count>', 'Number of newest entries to show', '100')
     .option('--no-logs', 'Leave out the log lines of failures')

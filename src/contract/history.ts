@@ -6,7 +6,7 @@ const optional = (description: string) => Type.Optional(text(description));
 const oneOf = <const Values extends readonly string[]>(values: Values) =>
   Type.Unsafe<Values[number]>({ type: 'string', enum: values });
 
-export const historyKinds = ['failure', 'deployment', 'scaling', 'failover', 'node', 'condition'] as const;
+export const historyKinds = ['failure', 'deployment', 'scaling', 'failover', 'node', 'condition', 'drill'] as const;
 export type HistoryKind = (typeof historyKinds)[number];
 
 const logSchema = Type.Object(

@@ -15,6 +15,7 @@ export {
   type UserInfo,
 } from './access.ts';
 export { type AuditRecord, type AuditReport, auditLimit, auditReportSchema, auditResults } from './audit.ts';
+export type { CloneInfo } from './clones.ts';
 export {
   type CertificateStatus,
   type ChangeProgress,
@@ -158,6 +159,7 @@ export {
   volumeTransfer,
 } from './volumes.ts';
 export type { WarningDetail } from './warnings.ts';
+export { describeCloneResults, describeDrilledBackup } from './wording/clones.ts';
 export { describeCircumstances, describeIncomplete, describeLog } from './wording/history.ts';
 export { LOG_FAILURE_ATTRIBUTE } from './wording/logs.ts';
 export { describeDataLoss, describeStandby, formatCopyAge } from './wording/protection.ts';

@@ -1,6 +1,7 @@
 import type { Static, TSchema } from 'typebox';
 import { accessOperations } from './access.ts';
 import { auditOperations } from './audit.ts';
+import { cloneOperations } from './clones.ts';
 import { clusterOperations } from './cluster.ts';
 import { cronOperations } from './cron.ts';
 import { historyOperations } from './history.ts';
@@ -19,6 +20,7 @@ import { volumeOperations } from './volumes.ts';
 export const operations = {
   ...accessOperations,
   ...auditOperations,
+  ...cloneOperations,
   ...clusterOperations,
   ...cronOperations,
   ...historyOperations,

@@ -9,6 +9,26 @@
  */
 
 export {
+  type CloneData,
+  type CloneRequest,
+  cloneCreation,
+  cloneEnd,
+  cloneImpossible,
+  cloneRenewal,
+  DRILL_LABEL,
+  dataVolumesOf,
+  drillStateOf,
+  findRehearsal,
+  hasDataOf,
+  isCloneActive,
+  newCloneNames,
+  planExec,
+  planRehearsal,
+  releaseAt,
+  runningRelease,
+  servicesForExec,
+} from './cluster/clones/index.ts';
+export {
   type CopyReport,
   clusterCredentials,
   currentImages,

@@ -1,4 +1,5 @@
 import type { AncestryProof, NodeId } from '../model/index.ts';
+import { type CloneIo, cloneAdmissionJob, drillCheckJob } from './cluster/clones/index.ts';
 import { credentialRefreshJob } from './cluster/image-catalog/index.ts';
 import type { RunCredentialHelper } from './cluster/image-catalog/registry-logins.ts';
 import type { ReadFindings } from './cluster/notifications/check-job.ts';
@@ -78,6 +79,7 @@ export interface VolumeIo {
   readonly proveAncestry: (nodeId: NodeId, signal: AbortSignal) => Promise<AncestryProof>;
   readonly retire: (retirement: Retirement, signal: AbortSignal) => Promise<void>;
   readonly stackVolumes: StackVolumeIo;
+  readonly clones: CloneIo;
 }
 
 export interface NotificationIo {
@@ -99,24 +101,30 @@ export function createLeaderJobs(io: LeaderIo): readonly LeaderJob[] {
     ...imageJobs(io.images),
     autoscaleJob(io.readUsage),
     credentialRefreshJob(io.runCredentialHelper),
-    ...(volumes === undefined ? [] : [...volumeJobs(volumes), preparationJob(fetchWhenReady(volumes), io.examineNode)]),
+    ...(volumes === undefined
+      ? []
+      : [...volumeJobs(volumes, io.readUsage), preparationJob(fetchWhenReady(volumes), io.examineNode)]),
     ...(notifications === undefined ? [] : [problemCheckJob(notifications.read), deliveryJob(notifications.send)]),
   ];
 }
 
-function volumeJobs({
-  ready,
-  backups,
-  operations,
-  checks,
-  takeSnapshots,
-  compareSnapshots,
-  sendHolders,
-  reviewCopies,
-  standby,
-  retire,
-  stackVolumes,
-}: VolumeIo): readonly LeaderJob[] {
+function volumeJobs(
+  {
+    ready,
+    backups,
+    operations,
+    checks,
+    takeSnapshots,
+    compareSnapshots,
+    sendHolders,
+    reviewCopies,
+    standby,
+    retire,
+    stackVolumes,
+    clones,
+  }: VolumeIo,
+  readUsage: UsageReader,
+): readonly LeaderJob[] {
   const jobs: LeaderJob[] = [
     backupJob(backups),
     maintenanceJob(backups),
@@ -135,6 +143,8 @@ function volumeJobs({
     retirementJob(retire),
     previewRemovalJob(stackVolumes),
     volumeRemovalJob(stackVolumes),
+    cloneAdmissionJob(clones, readUsage),
+    drillCheckJob(clones),
   ];
   return jobs.map((job) => ({ ...job, perform: (input, signal) => ready.then(() => job.perform(input, signal)) }));
 }

@@ -1,3 +1,4 @@
+import { cloneLoop, drillScheduleLoop } from './cluster/clones/index.ts';
 import { featureLevelLoop } from './cluster/feature-level/index.ts';
 import { recoveryLoop } from './cluster/recovery/index.ts';
 import { rootRotationLoop } from './cluster/root-rotation/index.ts';
@@ -40,7 +41,7 @@ import { volumeRecordLoop } from './volumes/records/index.ts';
  *
  * The service loops form one pipeline that writes a single Raft entry: it handles stopped tasks, scales services,
  * advances rolling updates, and then allocates and schedules the new tasks. Primaries, root CA rotation, the feature level, the
- * deployments of stacks, the transfers of routes, the host names of previews, recoveries, conversions, standbys, their leases and failovers, and the expiry of one-off tasks and of the trash have separate loops.
+ * deployments of stacks, the transfers of routes, the host names of previews, clones and their schedules, recoveries, conversions, standbys, their leases and failovers, and the expiry of one-off tasks and of the trash have separate loops.
  */
 export function createLoops(pipelineLoops: readonly Loop[] = serviceLoops()): readonly Loop[] {
   return [
@@ -57,6 +58,8 @@ export function createLoops(pipelineLoops: readonly Loop[] = serviceLoops()): re
     }),
     routeTransferLoop(),
     previewHostLoop(),
+    cloneLoop(),
+    drillScheduleLoop(),
     runExpiryLoop(),
     trashExpiryLoop(),
     recoveryLoop(),

@@ -1,9 +1,16 @@
 /** Derives history records from commits. Every manager derives the same records, with the same IDs. */
 
-import { formatList, formatTimestamp, maskPasswords, plural, sanitizeLine } from '../base/index.ts';
-import { describeSource, type HistoryEntry, type HistoryRecord, parseReplica } from '../contract/index.ts';
+import { formatList, formatMs, formatTimestamp, maskPasswords, plural, sanitizeLine } from '../base/index.ts';
+import {
+  describeDrilledBackup,
+  describeSource,
+  type HistoryEntry,
+  type HistoryRecord,
+  parseReplica,
+} from '../contract/index.ts';
 import { stackOf, stackOfTask, timeOfDay } from '../control/index.ts';
 import {
+  type Clone,
   conditionsOf,
   conditionTraits,
   describeKill,
@@ -99,7 +106,20 @@ function describeChange(view: View, changed: Changed): Details[] {
   if (changed.table === 'stack' && changed.after) return describeStack(changed.before, changed.after);
   if (changed.table === 'volumeOperation' && changed.after)
     return describeFailover(view, changed.before, changed.after);
+  if (changed.table === 'clone' && changed.after) return describeDrill(changed.before, changed.after);
   return [];
+}
+
+function describeDrill(before: Clone | undefined, { Spec, Status }: Clone): Details[] {
+  const { State, StartedAt, EndedAt, Message, Results } = Status;
+  if (Spec.Purpose !== 'drill' || EndedAt === undefined || before?.Status.EndedAt !== undefined) return [];
+  const outputs = Results.flatMap(({ Service, Output }) =>
+    Output.length === 0 ? [] : `${Service}: ${Output.join(' ')}`,
+  );
+  const parts = [`${describeDrilledBackup(Status)}, after ${formatMs(EndedAt - StartedAt)}`, Message ?? [], ...outputs];
+  const otherSeverity = State === 'failed' ? 'error' : 'warning';
+  const Severity = State === 'passed' ? 'info' : otherSeverity;
+  return [{ Kind: 'drill', Action: State, Severity, Message: parts.flat().join('; '), Stack: Spec.Stack }];
 }
 
 /** A failover gives up writes when it promotes the copy, even if its tasks then fail to start. */

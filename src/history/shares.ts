@@ -9,6 +9,7 @@ export const groupOfKind: Readonly<Record<HistoryKind, Group>> = {
   deployment: 'deployments',
   scaling: 'deployments',
   failover: 'deployments',
+  drill: 'deployments',
   node: 'nodes',
   condition: 'nodes',
 };

@@ -927,6 +927,23 @@ export {
   payloadKey,
   withoutProject,
 } from './stack/checkout.ts';
+export {
+  CLONE_LEASE_MS,
+  type Clone,
+  type CloneOutcome,
+  type ClonePayload,
+  type ClonePlan,
+  type CloneResult,
+  type CloneService,
+  type CloneStage,
+  type CloneStatus,
+  cloneId,
+  clonePurposes,
+  cloneStageKinds,
+  cloneStates,
+  isCloneOutcome,
+  MAX_CLONE_LIFETIME_MS,
+} from './stack/clone.ts';
 export { isSameJobVersion, type JobResult, jobVersionOf } from './stack/job-result.ts';
 export {
   nextLoader,
@@ -965,14 +982,17 @@ export {
   isHostOfPreview,
 } from './stack/preview-hosts.ts';
 export {
+  cloneStackName,
   isReservedForPreviews,
   MAX_PREVIEW_STACK_LENGTH,
+  nameInCopy,
   nameInPreview,
   type PreviewName,
   parentStackOf,
   parsePreviewStack,
   previewOfObjectName,
   previewStackName,
+  stackOfClone,
 } from './stack/preview-name.ts';
 export { effectiveTaskSpec } from './stack/preview-task.ts';
 export {

@@ -13,6 +13,7 @@ import { nodeKind } from './node/kind.ts';
 import { destinationKind } from './notification/destination.ts';
 import { secretKind } from './secret/secret.ts';
 import { serviceKind } from './service/kind.ts';
+import { cloneKind } from './stack/clone.ts';
 import { stackRevisionKind } from './stack/revision.ts';
 import { stackKind, stackOperationKind } from './stack/stack.ts';
 import { trashedObjectKind } from './stack/trash.ts';
@@ -63,6 +64,7 @@ const registry = {
   stackVariables: stackVariablesKind,
   trashedObject: trashedObjectKind,
   operation: stackOperationKind,
+  clone: cloneKind,
 };
 
 type Registry = typeof registry;

@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import type { AnonymousVolumes, CheckVolume, ProjectMounts } from '../agent/index.ts';
 import { apiError, type VolumesPort } from '../api/index.ts';
 import { Semaphore } from '../base/index.ts';
-import type { VolumeIo } from '../control/index.ts';
+import { repositoryAccess, type VolumeIo } from '../control/index.ts';
 import { readFiniteCeilings, SUBPATHS_SUFFIX } from '../engine/index.ts';
 import { isStandbyHolder, type Node, VOLUME_NAME } from '../model/index.ts';
 import type { ReclaimSpace } from '../os/index.ts';
@@ -271,6 +271,11 @@ export async function openNodeVolumes(
       proveAncestry: (...request) => runner.proveAncestry(...request),
       retire: (...request) => transport.retire(...request),
       stackVolumes: transport,
+      clones: {
+        listBackups: (signal) => listings.run(() => restic.list(repositoryAccess(manager().view()), signal), signal),
+        runCommand: (...request) => transport.dump(...request),
+        now: () => options.clock.now(),
+      },
       reviewCopies: (nodeId, signal) => reviewCopies(options, nodeId, signal),
       compareSnapshots: (...request) => transport.compareSnapshots(...request),
       sendHolders: (...request) => transport.sendHolders(...request),

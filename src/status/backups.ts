@@ -37,6 +37,7 @@ import {
   type VolumeOperation,
 } from '../model/index.ts';
 import type { View } from '../store/index.ts';
+import { drillProblems } from './clones.ts';
 import { recoveryProblems } from './recovery.ts';
 
 const DAMAGE = `the backup repository is damaged, so old and new snapshots may be unreadable; run: ${commandOf({ Kind: 'repair-backups' })}`;
@@ -197,6 +198,7 @@ export function backupWarnings(
   const problems: ClusterProblem[] = [
     ...volumeRecordProblems(view, permissions),
     ...recoveryProblems(view, permissions),
+    ...drillProblems(view, now, permissions),
   ];
   const notes: Warnings = [...untrackedDataWarnings(view, permissions)];
   for (const status of backupStatuses(view, now, permissions)) {

@@ -45,8 +45,12 @@ import {
   type ClusterProblem,
   clockOffsetMs,
   copyHolderOf,
+  databaseMountOf,
   describeVolumes,
+  hasFeatureLevel,
   hasOperationEnded,
+  isJob,
+  LEVEL_0_7,
   locksOf,
   type Node,
   nameOf,
@@ -54,6 +58,7 @@ import {
   TASK_LEASE_MS,
   type Task,
   type Timestamp,
+  type VolumeOperation,
   type VolumeRecord,
   volumeLock,
 } from '../model/index.ts';
@@ -107,15 +112,36 @@ export function pastFailovers(
     const lastWriteAt = Math.min(PromotedAt, (Source.DownSince ?? PromotedAt) + TASK_LEASE_MS);
     const move = `${Stack ?? parseReplica(Source.Replica).Service} has failed over from ${Source.Hostname} to ${Target.Hostname}.`;
     const loss = `Up to ${formatCopyAge(Math.max(0, lastWriteAt - CopiedAt))} of its last writes are missing.`;
-    const { advice, Remedies } = adviseOnLostWrites(view, view.get('node', Source.NodeID), OldCopies);
+    const { advice, Remedies } = adviseOnLostWrites(
+      view,
+      view.get('node', Source.NodeID),
+      OldCopies,
+      openingOf(view, operation, PromotedAt),
+    );
     const Message = `${move} ${loss} ${advice}`.trimEnd();
     const At = timeOfDay(view, PromotedAt);
     return { Key: `failover/${operation.ID}`, Message, Remedies, ...(Stack && { Stack }), At };
   });
 }
 
+/** Returns the remedy that opens the missing writes in a clone. A database is the likeliest place for a user to look. */
+function openingOf(view: View, { Spec }: VolumeOperation, promotedAt: Instant): Remedy | undefined {
+  const moved = Spec.MovedSlots.flatMap(({ ServiceID }) => view.get('service', ServiceID) ?? []);
+  const servers = moved.filter((service) => !isJob(service.Spec) && stackOf(service) !== undefined);
+  const service = servers.find((each) => databaseMountOf(each.Spec) !== undefined) ?? servers[0];
+  if (service === undefined || !hasFeatureLevel(view, LEVEL_0_7)) return undefined;
+  // A time without its fraction of a second is still before the failover.
+  const At = timeOfDay(view, promotedAt).replace(/\.\d+/, '');
+  return { Kind: 'open-lost-writes', Service: nameOf('service', service), At };
+}
+
 /** Says where the writes are that a failover has lost. The advice is empty if they are gone. */
-function adviseOnLostWrites(view: View, former: Node | undefined, copies: readonly OldCopy[]): Advice {
+function adviseOnLostWrites(
+  view: View,
+  former: Node | undefined,
+  copies: readonly OldCopy[],
+  opening: Remedy | undefined,
+): Advice {
   if (former === undefined || copies.length === 0) return { advice: '', Remedies: [] };
   const host = nameOf('node', former);
   const withCommands = (text: string, Remedies: Remedy[]) => ({
@@ -133,8 +159,13 @@ function adviseOnLostWrites(view: View, former: Node | undefined, copies: readon
   // The node sets its volume aside only while the record exists.
   const records = copies.flatMap(({ Name }) => [...view.find('volumeRecord', 'volume', Name)].slice(0, 1));
   if (records.length === 0) return { advice: '', Remedies: [] };
-  if (former.Status.State !== 'ready')
-    return { advice: `When ${host} is back, it keeps them for seven days.`, Remedies: [] };
+  const isBack = former.Status.State === 'ready';
+  const keeping = isBack
+    ? `For seven days, ${host} keeps them.`
+    : `When ${host} is back, it keeps them for seven days.`;
+  if (opening !== undefined)
+    return withCommands(`${keeping} To open them in a copy${isBack ? '' : ' then'}`, [opening]);
+  if (!isBack) return { advice: keeping, Remedies: [] };
   const lists = records.map((record) => remedyOfVolume('list-snapshots', record));
   return withCommands(`For seven days, ${host} keeps them in the snapshots marked "left behind". To find those`, lists);
 }

@@ -7,6 +7,7 @@
 export { acceptedRemedies, isAccepted } from './accepted-remedies.ts';
 export { describeObstacle } from './autoscale.ts';
 export { backupStatuses, describeBackups, lastBackupOf } from './backups.ts';
+export { describeClone } from './clones.ts';
 export { assessCluster, type StatusOptions, type StatusSource } from './cluster-status.ts';
 export { visibleJobs } from './cron.ts';
 export { assessDataProtection } from './data-protection.ts';

@@ -1,7 +1,7 @@
 import { formatList, type Instant } from '../base/index.ts';
 import type { Remedy } from '../contract/index.ts';
 import { canRollBack, latestRecord, servicesOfStack, variableStatuses } from '../control/index.ts';
-import { advise, type ClusterProblem, orRun, type Permissions, toMessage } from '../model/index.ts';
+import { advise, type ClusterProblem, orRun, type Permissions, stackOfClone, toMessage } from '../model/index.ts';
 import type { View } from '../store/index.ts';
 
 const SHORTENED_HISTORY_WARNING_MS = 24 * 60 * 60_000;
@@ -78,6 +78,9 @@ export function previewWarnings(
   return Array.from(view.list('stack')).flatMap(({ Spec: { Name }, Preview }) =>
     Preview?.RemovalError === undefined || permissions?.views(Name) === false
       ? []
-      : { Message: `the preview ${Name} is removed, but ${Preview.RemovalError}`, Stack: Name },
+      : {
+          Message: `the ${stackOfClone(Name) ? 'clone' : 'preview'} ${Name} is removed, but ${Preview.RemovalError}`,
+          Stack: Name,
+        },
   );
 }

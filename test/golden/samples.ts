@@ -360,6 +360,19 @@ export const objects: { readonly [T in WritableTable]: WithFullInternal<Tables[T
     Deployment: { Phase: 'rollout', Services: [], TimeoutMs: 300_000, ProgressAt: 1_000 },
     Internal: { Revision: 1 },
   },
+  clone: {
+    ID: 'clone:shop--clone-0a1b2c',
+    ...meta,
+    Spec: { Name: 'shop--clone-0a1b2c', Stack: 'shop', Purpose: 'drill' },
+    Status: { State: 'passed', Stage: 0, StartedAt: 1, EndedAt: 2, Snapshots: [], Notes: [], Results: [] },
+    Internal: {
+      Revision: 1,
+      Principal: 'user1',
+      ExpiresAt: 3,
+      Plan: { Stages: [], Networks: [], Payloads: [] },
+      Nodes: { db: 'node1' as NodeId },
+    },
+  },
   stackRevision: {
     ID: 'stack:shop:1',
     ...meta,

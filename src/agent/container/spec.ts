@@ -21,6 +21,7 @@ import {
   SERVICE_ID_LABEL,
   SERVICE_NAME_LABEL,
   STACK_LABEL,
+  stackOfClone,
   TASK_ID_LABEL,
   TASK_LABEL,
   TASK_NAME_LABEL,
@@ -51,7 +52,11 @@ export interface ContainerPlan {
  */
 const LOWEST_PRIORITY = { OomScoreAdj: 1_000, CpuShares: 2 } as const;
 
-const previewLimits = ({ Spec }: TaskTemplate) => ({ ...LOWEST_PRIORITY, Memory: previewMemoryLimit(Spec) });
+/** A clone gets no default limit, because a real database must fit in it. */
+function previewLimits({ Spec, ServiceLabels }: TaskTemplate) {
+  const isClone = stackOfClone(ServiceLabels?.[STACK_LABEL]) !== undefined;
+  return isClone ? LOWEST_PRIORITY : { ...LOWEST_PRIORITY, Memory: previewMemoryLimit(Spec) };
+}
 
 /**
  * The node finds the containers of a preview by this label, to limit their disk space. A spec from Docker's API need not

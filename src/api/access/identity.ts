@@ -70,7 +70,16 @@ export function identityOf(view: View, user: User, credential: Credential): Iden
   const sources = user.Internal.Sso === undefined ? [user] : [user, endpointOf(view) ?? user];
   const grantedAt = Math.max(...sources.map(({ UpdatedAt }) => Date.parse(UpdatedAt)));
   const owner = user.Internal.Sso === undefined ? user.Spec : undefined;
-  const permissions = new Permissions(Scope === undefined ? grants : narrowGrants(grants, Scope), grantedAt, owner);
+  const clones = Array.from(
+    view.find('clone', 'principal', principalOf({ user, credential })),
+    ({ Spec }) => Spec.Name,
+  );
+  const permissions = new Permissions(
+    Scope === undefined ? grants : narrowGrants(grants, Scope),
+    grantedAt,
+    owner,
+    clones,
+  );
   return { user, credential, permissions };
 }
 
@@ -78,7 +87,7 @@ export function identityOf(view: View, user: User, credential: Credential): Iden
  * Returns the ID under which a caller owns exec instances. A narrowed token counts as a user of its own, because an instance
  * of its user may be privileged.
  */
-export function principalOf({ user, credential: { ID, Spec } }: Identity): string {
+export function principalOf({ user, credential: { ID, Spec } }: Pick<Identity, 'user' | 'credential'>): string {
   return Spec.Scope === undefined ? user.ID : (Spec.TokenID ?? ID);
 }
 

@@ -16,7 +16,7 @@ import {
   type NetworkSpec,
   type PreviewName,
   type PreviewSettings,
-  parentStackOf,
+  parsePreviewStack,
   previewMemoryLimit,
   type Remedy,
   type ServiceSpec,
@@ -87,7 +87,9 @@ function memoryOf(specs: readonly ServiceSpec[]): number {
  */
 export function checkNetworkBudget({ view, preview: { parent }, settings, networks }: BudgetRequest): void {
   if (networks.length === 0) return;
-  const existing = [...view.list('network')].filter((network) => parentStackOf(stackOf(network)) === parent);
+  const existing = [...view.list('network')].filter(
+    (network) => parsePreviewStack(stackOf(network))?.parent === parent,
+  );
   const count = new Set([...existing.map(({ Spec }) => Spec.Name), ...networks.map(({ Name }) => Name)]).size;
   const budget = settings.MaxNetworks ?? DEFAULT_PREVIEW_NETWORKS;
   if (count <= budget) return;

@@ -28,6 +28,7 @@ import {
   type Service,
   type ServiceSpec,
   serviceModeKind,
+  stackOfClone,
   stopGraceMs,
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
@@ -90,7 +91,7 @@ export function checkPreviewRights(view: View, stack: string, writes: StackWrite
  */
 export function checkPreviewEnabled(view: View, service: Service): void {
   const stack = stackOf(service);
-  if (stack !== undefined && isPreview(view, stack)) admitPreview(view, stack);
+  if (stack !== undefined && isPreview(view, stack) && stackOfClone(stack) === undefined) admitPreview(view, stack);
 }
 
 /**

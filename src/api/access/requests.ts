@@ -31,6 +31,7 @@ const bodyFormats: Partial<Record<V1Endpoint, { readonly limitBytes: number; rea
   // Real image configurations have a few kilobytes.
   'POST /images': { limitBytes: 2 * 1024 * 1024 },
   'POST /stacks/{name}/deploy': { limitBytes: MAX_STACK_BYTES, isDocker: true },
+  'POST /stacks/{name}/rehearse': { limitBytes: MAX_STACK_BYTES, isDocker: true },
   'POST /stacks/{name}/variables': { limitBytes: MAX_VARIABLES_BYTES },
   'POST /secrets/{id}/rotate': { limitBytes: MAX_DATA_BODY_BYTES, isDocker: true },
   'POST /configs/{id}/rotate': { limitBytes: MAX_DATA_BODY_BYTES, isDocker: true },

@@ -41,7 +41,7 @@ function lowestLevel(route: Route): (typeof levels)[number] {
     return verb === 'list' ? 'viewer' : 'operator';
   if (resource === 'backupRecord') return 'viewer';
   if (resource === 'snapshot') return 'operator';
-  if (resource === 'volumeOperation' || resource === 'operation')
+  if (['volumeOperation', 'operation', 'clone'].includes(resource))
     return verb === 'list' || verb === 'read' ? 'viewer' : 'operator';
   const readable = [
     ...stackKinds,

@@ -110,6 +110,8 @@ const byResource: Readonly<Partial<Record<Resource, Rules<Verb>>>> = {
   snapshot: { list: anyOperator, create: backup.startOperation, export: anyOperator },
   // The handlers check each stack and each service of an operation.
   operation: { list: anyUser, read: anyUser, create: anyOperator, update: anyOperator },
+  // The handlers check the stack of each clone.
+  clone: { list: anyUser, read: anyUser, create: backup.startOperation, exec: anyOperator, delete: anyOperator },
   volumeOperation: { list: anyUser, read: anyUser, create: backup.startOperation, update: anyOperator },
   plugin: { list: anyUser, read: anyUser, update: adminOnly, delete: adminOnly },
   endpoint: { read: adminOnly, update: adminOnly },

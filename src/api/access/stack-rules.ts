@@ -19,6 +19,7 @@ import {
   type RevisionContent,
   type Service,
   stackId,
+  stackOfClone,
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { MAX_STACK_BYTES } from '../http/body.ts';
@@ -37,7 +38,7 @@ import { type Authority, canRunPreviousSpec, check, checkAll, checkNew, checkSer
 export const list: V1Rule<'GET /stacks'> =
   ({ permissions }) =>
   (stack) =>
-    permissions.views(stack.Name) ? stack : undefined;
+    permissions.views(stackOfClone(stack.Name) ?? stack.Name) ? stack : undefined;
 
 export const listTrashed: V1Rule<'GET /trashed-stacks'> =
   ({ permissions }) =>

@@ -98,6 +98,11 @@ const rotation: Describe<unknown> = (_body, { subject }) => ({
   services: subject?.services?.map(({ Spec }) => Spec.Name).join(','),
 });
 
+const clone: Describe<unknown> = (_body, { subject }) => ({
+  clone: subject?.clone?.name,
+  snapshots: subject?.clone?.snapshots.map((id) => id.slice(0, 12)).join(','),
+});
+
 const v1Details: { readonly [E in V1Endpoint]?: Describe<Partial<RequestOf<E>>> } = {
   'POST /stacks/{name}/deploy': (body, exchange) => ({
     ...stack(body, exchange),
@@ -116,6 +121,9 @@ const v1Details: { readonly [E in V1Endpoint]?: Describe<Partial<RequestOf<E>>> 
     diskBytes: budget.DiskBytes,
   }),
   'POST /stacks/{name}/rollback': stack,
+  'POST /clones': (body, exchange) => ({ service: body.Service, at: body.At, ...clone(body, exchange) }),
+  'POST /stacks/{name}/rehearse': (body, exchange) => ({ purpose: 'rehearsal', ...clone(body, exchange) }),
+  'POST /stacks/{name}/drill': (body, exchange) => ({ purpose: 'drill', ...clone(body, exchange) }),
   'DELETE /stacks/{name}': stack,
   'POST /stacks/{name}/restore': ({ RemovedAt, DryRun }) => ({ removedAt: RemovedAt, dryRun: DryRun }),
   'POST /stacks/{name}/variables': ({ Variables = [] }) => ({

@@ -51,6 +51,8 @@ export interface Subject {
   readonly services?: readonly { readonly Spec: ServiceSpec }[];
   /** The name of the one-off task that the request has created. */
   readonly run?: string;
+  /** The clone that the request has started, and the IDs of the snapshots that it gets. */
+  readonly clone?: { readonly name: string; readonly snapshots: readonly string[] };
   /** The revision that a request for a stack submits. */
   readonly revision?: {
     readonly number: number;

@@ -11,6 +11,7 @@ import { endpointHandlers } from './access/endpoint.ts';
 import { loginHandlers } from './access/login.ts';
 import { userHandlers } from './access/users.ts';
 import { auditHandlers } from './audit/routes.ts';
+import { cloneHandlers } from './clones/routes.ts';
 import { feedHandlers } from './feed/routes.ts';
 import type { Handlers } from './handlers.ts';
 import { historyHandlers } from './history/routes.ts';
@@ -48,6 +49,7 @@ export function v1Routes(ports: ApiPorts, history: ChangeHistory, endpoint: Endp
     ...rotationHandlers(ports),
     ...stackOperationHandlers(ports),
     ...runHandlers(ports),
+    ...cloneHandlers(ports),
     ...imageHandlers(ports),
     ...registryHandlers(ports),
     ...notificationHandlers(ports),

@@ -135,10 +135,16 @@ export const examples: Readonly<Record<string, readonly string[]>> = {
     'ruche deploy web worker',
     'ruche deploy -p shop-staging --preview pr-12 --with-data',
     'ruche deploy --yes --timeout 30m',
+    'ruche deploy --rehearse --dry-run',
     'ruche deploy --dry-run -f compose.yaml -f staging.yaml -p shop-staging',
     'ruche deploy --offline --json',
   ],
-  'ruche exec': ['ruche exec web', 'ruche exec -u root web.2 cat /etc/hosts', 'ruche exec db pg_dump shop > shop.sql'],
+  'ruche exec': [
+    'ruche exec web',
+    'ruche exec -u root web.2 cat /etc/hosts',
+    'ruche exec db pg_dump shop > shop.sql',
+    'ruche exec --at 10m db psql -U postgres',
+  ],
   'ruche port-forward': [
     'ruche port-forward db 15432:5432',
     'ruche port-forward web.2 8080:80 9090',
@@ -166,6 +172,7 @@ export const examples: Readonly<Record<string, readonly string[]>> = {
     'ruche backup now shop_db',
     'ruche backup now --output swarm.backup --passphrase-file passphrase',
   ],
+  'ruche backup drill': ['ruche backup drill', 'ruche backup drill shop --json'],
   'ruche backup verify': [
     'ruche backup verify',
     'ruche backup verify --repair',

@@ -11,7 +11,7 @@ import {
   type StackSummary,
   v1,
 } from '../../contract/index.ts';
-import { commandOf, isInProgress } from '../../model/index.ts';
+import { commandOf, isInProgress, stackOfClone } from '../../model/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from '../connection.ts';
 import { cliError } from '../errors.ts';
 import { type ListFlags, quietOption } from '../options.ts';
@@ -147,6 +147,8 @@ async function rollBack(stack: string | undefined, revision: string | undefined,
 }
 
 function formatStacks(stacks: readonly StackSummary[]): string[] {
+  const expiryOf = (name: string, time: string) =>
+    stackOfClone(name) === undefined ? formatTimestamp(time) : 'with its command';
   const hasPreviews = stacks.some(({ Preview }) => Preview !== undefined);
   const rows = stacks.map(({ Name, Services, Current, Latest, Preview }) => [
     Name,
@@ -154,7 +156,7 @@ function formatStacks(stacks: readonly StackSummary[]): string[] {
     String(Current ?? '-'),
     Latest === undefined ? `not deployed with ${commandOf({ Kind: 'deploy' })}` : describeRevisionState(Latest),
     Latest === undefined ? '' : formatTimestamp(Latest.CreatedAt),
-    ...(hasPreviews ? [Preview && Latest?.Origin !== 'removal' ? formatTimestamp(Preview.ExpiresAt) : '-'] : []),
+    ...(hasPreviews ? [Preview && Latest?.Origin !== 'removal' ? expiryOf(Name, Preview.ExpiresAt) : '-'] : []),
   ]);
   const header = ['NAME', 'SERVICES', 'REVISION', 'LAST DEPLOYMENT', 'STARTED', ...(hasPreviews ? ['EXPIRES'] : [])];
   return alignColumns([header, ...rows]);

@@ -15,7 +15,7 @@ import {
   DEFAULT_PREVIEW_TASK_BYTES,
   hostClaims,
   type PreviewSettings,
-  parentStackOf,
+  parsePreviewStack,
   parseSize,
   type Service,
   STACK_LABEL,
@@ -216,7 +216,7 @@ async function disablePreviews(argument: string | undefined, flags: ConnectionOp
   await fetchApi(daemon, v1('POST /stacks/{name}/previews', { name, body: { Enabled: false } }));
   printPlain(`Previews of ${name} are disabled.`);
   for (const { Name, Preview } of await fetchApi(daemon, v1('GET /stacks')))
-    if (Preview !== undefined && parentStackOf(Name) === name)
+    if (Preview !== undefined && parsePreviewStack(Name)?.parent === name)
       printPlain(
         `${Name} keeps its copy of the secrets until it expires. To remove it now, run: ${commandOf({ Kind: 'remove-stack', Stack: Name })}`,
       );

@@ -2,6 +2,7 @@ import type { Command } from 'commander';
 import { messageOf, RucheError } from '../../base/index.ts';
 import { type DaemonAddress, describeCluster, fetchApi } from '../../client/index.ts';
 import {
+  type CloneInfo,
   commandOf,
   type Plan,
   type PlanQuery,
@@ -23,6 +24,7 @@ import { commandDurationMs, confirm } from '../prompt.ts';
 import { formatPlan, type LocalNotes } from './format-plan.ts';
 import { enablesIngress } from './ingress-offer.ts';
 import { deploymentReader, followVolumeSteps } from './operation.ts';
+import { confirmUnrehearsed, rehearse, withoutRehearsal } from './rehearse.ts';
 import { reportResult, reportUndoneJobs, screenOf, watchDeployment } from './wait.ts';
 
 /** A manager waits up to 45 seconds for registries, and up to 10 each for its forecast and for the nodes. */
@@ -100,13 +102,16 @@ function timeoutField({ timeout }: SubmitFlags): { readonly TimeoutSeconds?: num
 export async function planAndApply(daemon: DaemonAddress, request: Request, flags: SubmitFlags): Promise<void> {
   const { name } = request;
   const print = (...lines: readonly string[]) => screenOf(flags).write(terminalText(`${lines.join('\n')}\n`));
-  const finish = (result: object) => (flags.json ? printJson(result) : undefined);
+  let Rehearsal: CloneInfo | undefined;
+  const finish = (result: object) => (flags.json ? printJson({ ...result, Rehearsal }) : undefined);
   const planned = await send(daemon, request, { 'dry-run': true, 'show-values': flags.showValues === true });
   const { risks = [], questions = [], ...notes } = request.notesFor?.(planned) ?? {};
   const warnings = [...questions.map((question) => `This plan ${question}.`), ...(notes.warnings ?? [])];
   const plan = withRisks((await request.amend?.(planned)) ?? planned, risks);
   print(...formatPlan(plan, { ...notes, warnings, cluster: describeCluster(daemon), isVerbose: isVerbose(flags) }));
   const hasWork = !plan.Unchanged || plan.Objects.length > 0;
+  if (flags.dryRun && hasWork) Rehearsal = await rehearse(daemon, request, plan, print);
+  if (Rehearsal !== undefined && Rehearsal.State !== 'passed') process.exitCode = 1;
   if (flags.dryRun && hasWork) print('This was a dry run, so nothing was changed.');
   if (!flags.dryRun && !hasWork) await reportUndoneJobs(daemon, name, flags);
   if (flags.dryRun || !hasWork) return finish(plan);
@@ -117,8 +122,26 @@ export async function planAndApply(daemon: DaemonAddress, request: Request, flag
   const ingressSteps = enablesIngress(plan) ? ['enables the ingress'] : [];
   const reasons = [...planRisks(plan), ...questions, ...ingressSteps];
   if (!flags.yes && (reasons.length > 0 || !request.isAgreed)) await confirmPlan(reasons);
+  Rehearsal = await rehearse(daemon, request, plan, print);
+  if (Rehearsal?.State === 'failed' || Rehearsal?.State === 'canceled') {
+    process.exitCode = 1;
+    return finish(plan);
+  }
+  if (Rehearsal?.State === 'inconclusive' && !flags.yes) await confirmUnrehearsed();
   await request.beforeApply?.(plan);
-  await apply(daemon, request, plan);
+  await apply(daemon, withoutRehearsal(request), plan);
+  finish({ ...plan, Deployment: await follow(daemon, request, plan, flags, print) });
+}
+
+/** Waits for a plan that has been applied. Returns the result of its deployment, unless there is none to wait for. */
+async function follow(
+  daemon: DaemonAddress,
+  request: Request,
+  plan: Plan,
+  flags: SubmitFlags,
+  print: (...lines: readonly string[]) => void,
+) {
+  const { name } = request;
   if (enablesIngress(plan)) {
     print('', 'Enabling the ingress.');
     await waitForProxies(daemon).catch((cause: unknown) => {
@@ -127,12 +150,12 @@ export async function planAndApply(daemon: DaemonAddress, request: Request, flag
   }
   if (plan.Unchanged) {
     print(`The labels are updated. Revision ${plan.Revision} is still running.`);
-    return finish(plan);
+    return undefined;
   }
   print(`Deploying revision ${plan.Revision} of ${name}.`);
   if (flags.detach) {
     print(`To follow it, run: ${commandOf({ Kind: 'follow-deployment', Stack: name })}`);
-    return finish(plan);
+    return undefined;
   }
   const isRestoring = request.action === 'deploy' && request.body.WithData === true;
   if (isRestoring || plan.DataMoves?.length) {
@@ -143,7 +166,7 @@ export async function planAndApply(daemon: DaemonAddress, request: Request, flag
   }
   const status = await watchDeployment(daemon, name, plan.Revision, flags);
   reportResult(name, status, flags, commandDurationMs());
-  finish({ ...plan, Deployment: status });
+  return status;
 }
 
 /** Adds the changes to untracked files, which only the client can find. */

@@ -9,6 +9,7 @@ import { cancelOnInterrupt, detachOnInterrupt } from '../interrupt.ts';
 import type { ListFlags } from '../options.ts';
 import { formatUtcTime, printable, printJson, printNote, printPlain, printResult, printTable } from '../output.ts';
 import { POLL_MS, retryDuringOutage } from '../polling.ts';
+import { fetchDrills, printDrills } from './drill.ts';
 import { usageError, volumeCliError } from './errors.ts';
 import { ageOf, progressPrinter } from './output.ts';
 
@@ -177,7 +178,12 @@ export async function listBackups(flags: ConnectionOptions & ListFlags): Promise
   const daemon = await resolveDaemon(flags);
   const statuses = await fetchApi(daemon, v1('GET /backups'));
   const unprotected = await findUnprotected(daemon, statuses);
-  if (flags.json) return printJson([...statuses, ...unprotected]);
+  const drills = await fetchDrills(daemon);
+  const withDrills = (status: BackupStatus) => {
+    const Drills = drills.filter(({ Stack }) => Stack === status.Stack);
+    return Drills.length === 0 ? status : { ...status, Drills };
+  };
+  if (flags.json) return printJson([...statuses.map(withDrills), ...unprotected]);
   if (flags.quiet) return printPlain(...statuses.filter(({ ServiceID }) => ServiceID).map(({ Name }) => Name));
   const records = await fetchApi(daemon, v1('GET /volume-records'));
   const rows = statuses.map((status) => {
@@ -195,6 +201,7 @@ export async function listBackups(flags: ConnectionOptions & ListFlags): Promise
   printTable(['SERVICE', 'VOLUMES', 'SCHEDULE', 'STATE', 'AGE', 'NEXT'], rows);
   printPlain(...statuses.flatMap(({ Name, Problem }) => (Problem === undefined ? [] : `${Name}: ${Problem}`)));
   printWarnings(statuses);
+  printDrills(drills);
   printUnprotected(unprotected);
 }
 

@@ -546,7 +546,13 @@ export const fileField = struct(
     secrets: named(withShortForm(secret, expandExternal)),
     configs: named(withShortForm(config, expandExternal)),
     models: named(model),
-    'x-ruche': struct({ standby: stringified, snapshots: stringified, backup: stringified }),
+    'x-ruche': struct({
+      standby: stringified,
+      snapshots: stringified,
+      backup: stringified,
+      drill: stringified,
+      rehearse: boolean,
+    }),
   },
   { advice: (key) => (Object.hasOwn(serviceKeys, key) ? 'it belongs in a service, under "services"' : undefined) },
 );

@@ -6,14 +6,19 @@ import { failureOf, type Translation } from './context.ts';
 export function translateProtection({ model, root }: Translation): StackProtection | undefined {
   const written = model['x-ruche'];
   if (written === undefined) return undefined;
-  for (const [key, value] of Object.entries(written)) {
-    const label = protectionLabels[key as ProtectionKey];
+  const { rehearse: _ofRelease, ...ofData } = written;
+  // Any other key of `x-ruche`, even `off`, is a statement about the stack's data.
+  if (written.rehearse !== undefined && Object.keys(ofData).length === 0) return undefined;
+  for (const [key, value] of Object.entries(ofData)) {
+    const label = key === 'drill' ? 'ruche.backup.drill' : protectionLabels[key as ProtectionKey];
     const place = root.key('x-ruche', key);
-    if (label === undefined) place.reject('invalid', 'unknown key; the keys here are standby, snapshots, backup');
+    if (label === undefined)
+      place.reject('invalid', 'unknown key; the keys here are standby, snapshots, backup, drill, rehearse');
     else {
       const failure = failureOf(() => checkLabels({ [label]: value }, 'service'));
       if (failure !== undefined) place.reject('invalid', failure.replace(`label ${label}`, 'this'));
     }
   }
-  return compact<StackProtection>({ Standby: written.standby, Snapshots: written.snapshots, Backup: written.backup });
+  const { standby: Standby, snapshots: Snapshots, backup: Backup, drill: Drill } = written;
+  return compact<StackProtection>({ Standby, Snapshots, Backup, Drill });
 }

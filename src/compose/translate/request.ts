@@ -10,7 +10,7 @@ const CHUNK_BYTES = 8_192;
  * @param pull Overrides the `pull_policy` of all services.
  */
 export function stackRequestOf(
-  { services, networks, secrets, configs, protection, isPartial, unselected = [] }: Stack,
+  { services, networks, secrets, configs, protection, rehearses, isPartial, unselected = [] }: Stack,
   pull?: PullPolicy,
 ): StackRequest {
   const names = new Map(services.map(({ key, spec }) => [key, spec.Name ?? '']));
@@ -35,6 +35,7 @@ export function stackRequestOf(
     Secrets: secrets.flatMap(withData),
     Configs: configs.flatMap(withData),
     ...(protection && { Protection: protection }),
+    ...(rehearses && { Rehearse: 'risky' }),
     ...(isPartial && { Partial: true }),
     ...(unselected.length > 0 && { Unselected: unselected }),
   };

@@ -10,6 +10,8 @@ export interface Stack {
   readonly name: string;
   /** The key `x-ruche`. */
   readonly protection?: StackProtection;
+  /** The key `rehearse` of `x-ruche`. */
+  readonly rehearses?: true;
   /** Set if this is a selection of the project's services. Its deployment removes no service. */
   readonly isPartial?: true;
   /** The full names of the services that the selection or the profiles leave out. A deployment keeps them. */

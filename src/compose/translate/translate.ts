@@ -70,6 +70,7 @@ export function translateProject(
     name: model.name,
     ...(unselected.length > 0 && { unselected }),
     ...(protection && { protection }),
+    ...(translation.model['x-ruche']?.rehearse && { rehearses: true }),
     services,
     networks,
     volumes,

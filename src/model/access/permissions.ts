@@ -1,6 +1,6 @@
 // The dashboard imports this file, so it must import only types and files with the same rule.
 import { parseRouteHost } from '../ingress/host-name.ts';
-import { parentStackOf } from '../stack/preview-name.ts';
+import { parentStackOf, stackOfClone } from '../stack/preview-name.ts';
 import type { Grant, Privilege } from './grant.ts';
 
 interface GrantOwner {
@@ -14,9 +14,19 @@ export class Permissions {
   /** The user with all their grants, of which a token may have only a part. Unset if the grants come from groups. */
   readonly owner: GrantOwner | undefined;
   readonly #grantedAt: number;
+  readonly #clones: readonly string[];
 
-  /** @param grantedAt The wall time in milliseconds since which the grants have been as they are. */
-  constructor(grants: readonly Grant[], grantedAt = Number.NEGATIVE_INFINITY, owner?: GrantOwner) {
+  /**
+   * @param grantedAt The wall time in milliseconds since which the grants have been as they are.
+   * @param clones The stacks of the clones that the caller has started.
+   */
+  constructor(
+    grants: readonly Grant[],
+    grantedAt = Number.NEGATIVE_INFINITY,
+    owner?: GrantOwner,
+    clones: readonly string[] = [],
+  ) {
+    this.#clones = clones;
     this.grants = grants;
     this.owner = owner;
     this.#grantedAt = grantedAt;
@@ -48,7 +58,7 @@ export class Permissions {
   }
 
   views(stack: string | undefined): boolean {
-    return this.grants.some((grant) => covers(grant, stack));
+    return this.grants.some((grant) => covers(grant, undefined) || this.#covers(grant, stack));
   }
 
   /** Reports whether the images of a stack are visible. Its previews can run them. */
@@ -62,17 +72,27 @@ export class Permissions {
 
   /** Returns the first grant that allows changes to a stack. */
   operatorGrant(stack: string | undefined): Grant | undefined {
-    return this.grants.find((grant) => grant.Role !== 'viewer' && covers(grant, stack));
+    return this.grants.find((grant) => grant.Role !== 'viewer' && this.#covers(grant, stack));
   }
 
   /** Reports whether the privilege is granted for the objects of a stack. */
   allowsIn(stack: string | undefined, privilege: Privilege): boolean {
-    return this.grants.some((grant) => covers(grant, stack) && includes(grant, privilege));
+    return this.grants.some((grant) => this.#covers(grant, stack) && includes(grant, privilege));
   }
 
   /** Reports whether any grant has the privilege. */
   allows(privilege: Privilege): boolean {
     return this.grants.some((grant) => includes(grant, privilege));
+  }
+
+  /**
+   * A clone has data and secrets whose originals may need privileges, although its own specs need none. So it is open only to
+   * administrators, and to the caller who was authorized for it. A grant for previews never covers one.
+   */
+  #covers(grant: Grant, stack: string | undefined): boolean {
+    const original = stackOfClone(stack);
+    if (stack === undefined || original === undefined) return covers(grant, stack);
+    return grant.Role === 'admin' || (this.#clones.includes(stack) && covers(grant, original));
   }
 }
 

@@ -13,6 +13,14 @@ const commandType: LabelType<string> = {
 };
 
 export const backupLabels = {
+  'ruche.backup.check': {
+    scope: 'service',
+    type: commandType,
+    level: LEVEL_0_7,
+    privilege: 'none',
+    description:
+      'Fails a drill unless this command succeeds. It runs with /bin/sh -e in a sealed copy of the service that has the restored data.',
+  },
   'ruche.backup.command': {
     scope: 'service',
     type: commandType,
@@ -29,6 +37,15 @@ export const backupLabels = {
     default: 'false',
     description:
       'Backs up a dump of a deployed PostgreSQL, MariaDB or MySQL server, with all databases and accounts. Without a schedule, it does so daily.',
+  },
+  'ruche.backup.drill': {
+    scope: 'service',
+    type: cronType,
+    canBeOff: true,
+    level: LEVEL_0_7,
+    privilege: 'none',
+    description:
+      "Restores the newest backup of the service's stack into a sealed copy at these times, and runs its checks. The service needs ruche.backup.schedule.",
   },
   'ruche.backup.dump-only': {
     scope: 'service',

@@ -130,6 +130,8 @@ export const remedySchema = Type.Union(
         'list-variables',
         'follow-deployment',
         'cancel-deployment',
+        'cancel-drill',
+        'drill-backup',
         'remove-stack',
         'trash-stack',
       ),
@@ -192,6 +194,7 @@ export const remedySchema = Type.Union(
       Node: optional(nodeName),
       Volume: optional(text('The volume that gets the data, if it is not the one that the snapshot is of.')),
     }),
+    Type.Object({ Kind: oneOf('open-lost-writes'), Service: text(), At: text('The time of the failover.') }),
     Type.Object({ Kind: oneOf('save-dump'), Service: text(), SnapshotID: text() }),
     Type.Object({
       Kind: oneOf('import-volume'),

@@ -126,6 +126,8 @@ const commands: { readonly [Kind in Remedy['Kind']]: (remedy: Remedy & { Kind: K
   'roll-back-stack': ({ Stack, Revision, WithData }) => line('ruche rollback', Stack, Revision, WithData && '--data'),
   'trash-stack': ({ Stack }) => line('ruche stack rm', Stack, '--volumes'),
   'remove-stack': ({ Stack }) => line('ruche stack rm', Stack),
+  'drill-backup': ({ Stack }) => line('ruche backup drill', Stack),
+  'cancel-drill': ({ Stack }) => line('ruche backup drill --cancel', Stack),
   'remove-preview': ({ Stack, Preview }) => line('ruche stack rm', Stack, '--preview', Preview),
   'enable-previews': ({ Stack, Allow, MaxReplicas, MaxNetworks, Memory }) =>
     line(
@@ -178,6 +180,7 @@ const commands: { readonly [Kind in Remedy['Kind']]: (remedy: Remedy & { Kind: K
       ...option('--as', Volume),
     ),
   'restore-volume': ({ Volume }) => line('ruche restore', Volume, '--from-trash'),
+  'open-lost-writes': ({ Service, At }) => line('ruche exec --from-trash --at', At, Service),
   'save-dump': ({ Service, SnapshotID }) =>
     line('ruche volume restore', Service, '--snapshot', SnapshotID, '--output', 'FILE'),
   'search-snapshots': ({ Name }) => line('ruche volume snapshot ls', Name),

@@ -2,6 +2,7 @@ import { containerLabelValue } from '../labels/container.ts';
 import { PROJECT_DIRECTORIES_LABEL, type ProjectDirectory } from '../labels/project-labels.ts';
 import { type PayloadFile, payloadFiles } from '../service/payload-files.ts';
 import type { TaskSpec } from '../service/service-spec.ts';
+import { stackOfClone } from '../stack/preview-name.ts';
 
 /** What happens to a file that both the project and the application have changed. */
 export const conflictResolutions = ['keep', 'overwrite'] as const;
@@ -60,7 +61,8 @@ export function projectFileSets(
   return projectDirectories(task).map((directory) => {
     const attributes = privateFilesOf(task, directory.Volume);
     const privateFiles = new Map(Array.from(attributes, ([path, file]) => [path, read(file)]));
-    return { directory, stack, privateFiles, attributes };
+    // A clone runs the files that were uploaded for its stack.
+    return { directory, stack: stackOfClone(stack) ?? stack, privateFiles, attributes };
   });
 }
 

@@ -30,7 +30,7 @@ const labels = (text: string): string[] => words(text).map((name) => `ruche.${na
 export const previewLabels: Classification = {
   allowed: new Set([
     ...labels('api.role database dns.publish-unhealthy lb may-complete network.forwarding startup update.overlap'),
-    ...labels('backup.command backup.dump backup.dump-only backup.restore-command'),
+    ...labels('backup.check backup.command backup.dump backup.dump-only backup.restore-command'),
     ...labels('database.check database.directory database.server'),
     ...labels('container.cpuset-cpus container.cpuset-mems container.device-cgroup-rules container.devices'),
     ...labels('container.ipc container.memory-swappiness container.pid container.privileged'),
@@ -54,7 +54,7 @@ export const previewLabels: Classification = {
     // These start work on their own.
     ...labels('autoscale.cpu autoscale.max autoscale.memory autoscale.min autoscale.window image.watch rebalance'),
     // These copy data, or adopt data that is already on a node.
-    ...labels('backup.schedule volume.nodes volume.snapshots volume.standby'),
+    ...labels('backup.drill backup.schedule volume.nodes volume.snapshots volume.standby'),
     // These keep a deployment waiting for a person.
     ...labels('update.canary update.promote'),
     // These keep a task on a node that is being drained.

@@ -14,8 +14,13 @@ import { revisionSourceSchema } from './source.ts';
 export const pullPolicies = ['always', 'missing', 'never'] as const;
 export type PullPolicy = (typeof pullPolicies)[number];
 
-/** The values of `ruche.volume.standby`, `ruche.volume.snapshots` and `ruche.backup.schedule` for all services with data. */
-const protectionSchema = struct('ruche.StackProtection', { Standby: string(), Snapshots: string(), Backup: string() });
+/** The values of `ruche.volume.standby`, `ruche.volume.snapshots`, `ruche.backup.schedule` and `ruche.backup.drill` for all services with data. */
+const protectionSchema = struct('ruche.StackProtection', {
+  Standby: string(),
+  Snapshots: string(),
+  Backup: string(),
+  Drill: string(),
+});
 export type StackProtection = Static<typeof protectionSchema>;
 
 /**
@@ -68,6 +73,11 @@ export const stackRequestSchema = struct('ruche.StackRequest', {
   AllowsEmptyVolumes: bool(),
   /** Takes no snapshots before the release. By default, it stops if one of them fails. */
   SkipsSnapshots: bool(),
+  /**
+   * Which releases must be rehearsed: all, or those that run a job or change a service with data. Such a release is refused
+   * outside a dry run, so a client rehearses it first, and then deploys it without this field.
+   */
+  Rehearse: stringEnum('string', 'always', 'risky'),
   /** Fills the volumes of a new preview from the newest snapshots or dumps of its stack, before its jobs run. */
   WithData: bool(),
   /** The names of the PostgreSQL services whose data is moved to the major version of their new image. */

@@ -3,7 +3,7 @@
  * one that takes too much. See docs/design/previews.md.
  */
 import { type Clock, type Log, messageOf, Semaphore, sleep, withTimeout } from '../../base/index.ts';
-import { parentStackOf } from '../../model/index.ts';
+import { parentStackOf, stackOfClone } from '../../model/index.ts';
 import type { PreviewCalls } from './preview-calls.ts';
 import type { PreviewFiles, StoredPreview } from './preview-files.ts';
 
@@ -30,6 +30,8 @@ export interface PreviewUsage {
 }
 
 type MeasuredPreview = StoredPreview & PreviewUsage;
+
+const isClone = ({ stack }: PreviewUsage) => stackOfClone(stack) !== undefined;
 
 /**
  * Returns the previews to evict, largest first, until the previews of each stack are within their budget, and all
@@ -85,11 +87,12 @@ export class PreviewDisk {
     await this.#running;
   }
 
-  /** Evicts previews, largest first, for as long as `needsSpace` resolves to true. They need not exceed a budget. */
+  /** Evicts clones and then previews, largest first, for as long as `needsSpace` resolves to true. They need not exceed a budget. */
   async reclaim(needsSpace: () => Promise<boolean>, signal: AbortSignal): Promise<void> {
     const previews = await this.#measure(URGENT_MEASURE_TIMEOUT_MS, signal);
     const sizeOf = ({ sizeBytes = Number.MAX_SAFE_INTEGER }: PreviewUsage) => sizeBytes;
-    for (const preview of previews.toSorted((a, b) => sizeOf(b) - sizeOf(a))) {
+    const order = previews.toSorted((a, b) => Number(isClone(b)) - Number(isClone(a)) || sizeOf(b) - sizeOf(a));
+    for (const preview of order) {
       if (!(await needsSpace())) return;
       await this.#evict(preview, signal);
       if (await needsSpace()) await sleep(this.#options.clock, SETTLE_MS, signal);
@@ -120,8 +123,9 @@ export class PreviewDisk {
 
   async #enforceBudgets(signal: AbortSignal): Promise<void> {
     const previews = await this.#measure(MEASURE_TIMEOUT_MS, signal);
-    for (const preview of selectEvictions(previews, await this.#options.freeBytes()))
-      await this.#evict(preview, signal);
+    // A clone has no budget, because a real database must fit in it. It goes only when the node needs the space.
+    const limited = previews.filter((preview) => !isClone(preview));
+    for (const preview of selectEvictions(limited, await this.#options.freeBytes())) await this.#evict(preview, signal);
   }
 
   async #measure(timeoutMs: number, signal: AbortSignal): Promise<MeasuredPreview[]> {

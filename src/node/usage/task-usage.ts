@@ -17,8 +17,10 @@ export function taskUsageReader(
 
   const read = async (id: NodeId, origin: number): Promise<TaskUsage> => {
     // A node that is a little late still has the previous sample.
-    const { latest } = await permits.run(() => query(id, { kind: 'node', id, maxAge: 1, origin }));
-    return new Map(latest.map(({ id: task, values: [cpu = 0, memory = 0] }) => [task, { cpu, memory }]));
+    const { latest, points } = await permits.run(() => query(id, { kind: 'node', id, maxAge: 1, origin }));
+    const usage = new Map(latest.map(({ id: task, values: [cpu = 0, memory = 0] }) => [task, { cpu, memory }]));
+    const [cpu = 0, totalCpu = 0, memory = 0, totalMemory] = points.at(-1)?.values ?? [];
+    return totalMemory === undefined ? usage : usage.set(id, { cpu: totalCpu - cpu, memory: totalMemory - memory });
   };
 
   return async (nodes) => {

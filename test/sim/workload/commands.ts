@@ -25,6 +25,7 @@ import { ms, pick, randomStream } from '../virtual/index.ts';
 import { openVolumeApi, type VolumeApi } from '../world/volume-api.ts';
 import type { World } from '../world/world.ts';
 import type { Server } from './client.ts';
+import { countLeftovers, runClone } from './clones.ts';
 import { DATA_STACK, findDataHost } from './data.ts';
 import { ABSENT } from './ledger.ts';
 import { ROTATED } from './secrets.ts';
@@ -83,6 +84,8 @@ const commands: Readonly<Record<string, (session: Session, args: Arguments) => P
   ps: countRunningTasks,
   'secret rotate': rotateSecret,
   status: followAdvice,
+  clone: (session, { positionals }) => runClone(session, lastMembers(session.world), positionals),
+  leftovers: async (session) => countLeftovers(session),
 };
 
 /**

@@ -310,6 +310,13 @@ export class ClusterData {
       proveAncestry: (...request) => standby.proveAncestry(...request),
       retire: syncs.retire,
       stackVolumes,
+      clones: {
+        listBackups: async () => this.snapshots,
+        async *runCommand(nodeId, _request, signal) {
+          yield await call(nodeId, signal, () => new TextEncoder().encode('checked\n0'));
+        },
+        now: () => clock.now(),
+      },
     };
   }
 }

@@ -57,7 +57,7 @@ export function simulatedJobs(environment: JobEnvironment, volumes: VolumeIo): r
         (inner) => simulatedCall(environment, inner, () => movedTag(reference)),
       ),
   };
-  return createLeaderJobs({
+  const io: LeaderIo = {
     certificates,
     images,
     volumes,
@@ -70,7 +70,11 @@ export function simulatedJobs(environment: JobEnvironment, volumes: VolumeIo): r
       ),
     readUsage: (nodes, signal) =>
       simulatedCall(environment, signal, () => new Map(nodes.map((node) => [node, simulatedUsage(environment)]))),
-  });
+  };
+  // The real reader leaves out a silent node, and a scripted clone must not end at random.
+  const withoutSamples = createLeaderJobs({ ...io, readUsage: async () => new Map() });
+  const admission = withoutSamples.find(({ name }) => name === 'clone-admission');
+  return createLeaderJobs(io).map((job) => (job.name === admission?.name ? admission : job));
 }
 
 /** Every task responds with `status`, and no site has visitors. For the order of an update, half of the tasks do not listen. */

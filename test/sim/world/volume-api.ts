@@ -2,6 +2,7 @@
 
 import {
   type ApiPorts,
+  cloneHandlers,
   rotationHandlers,
   stackHandlers,
   stackOperationHandlers,
@@ -9,6 +10,7 @@ import {
   volumeHandlers,
 } from '../../../src/api/index.ts';
 import { baseError, type Clock, type Random, sleep } from '../../../src/base/index.ts';
+import { findVolumeRecord, snapshotGroupOf } from '../../../src/control/index.ts';
 import type { NodeId, NodeQuery } from '../../../src/model/index.ts';
 import { volumeDataError } from '../../../src/volumes/index.ts';
 import { createClock } from '../virtual/index.ts';
@@ -25,12 +27,15 @@ const handlersOf = (ports: ApiPorts) => ({
   ...stackHandlers(ports),
   ...stackOperationHandlers(ports),
   ...rotationHandlers(ports),
+  ...cloneHandlers(ports),
 });
 
 type Handlers = ReturnType<typeof handlersOf>;
 type Exchange = Parameters<Handlers['POST /volume-operations/{id}/cancel']>[0] &
   Parameters<Handlers['DELETE /stacks/{name}']>[0] &
   Parameters<Handlers['POST /stacks/{name}/deploy']>[0] &
+  Parameters<Handlers['POST /stacks/{name}/rehearse']>[0] &
+  Parameters<Handlers['GET /clones/{name}']>[0] &
   Parameters<Handlers['GET /snapshot-choice']>[0];
 
 export interface VolumeApi {
@@ -89,6 +94,12 @@ function simulatedVolumesPort(world: World, clock: Clock, random: Random) {
     describeStandby: (nodeId, recordIds, signal) =>
       call(nodeId, signal, ({ data }) => data.standby.describe(recordIds, signal)),
     listLocalSnapshots: (nodeId, signal) => call(nodeId, signal, ({ data }) => data.listCopies(signal)),
+    takeSnapshots: (nodeId, volumes, signal) =>
+      call(nodeId, signal, ({ data }) => {
+        const view = world.view();
+        const records = volumes.flatMap(({ Name }) => (view && findVolumeRecord(view, nodeId, Name)) ?? []);
+        return view === undefined ? [] : data.takeSnapshots(snapshotGroupOf(view, records), 'manual');
+      }),
     purgeCopies: (nodeId, ids, signal) => call(nodeId, signal, ({ data }) => data.purge(ids)),
     listSnapshots: async () => world.data.snapshots,
   } satisfies Partial<VolumesPort>;

@@ -1,10 +1,11 @@
-import { waitUntil } from '../../../base/index.ts';
+import { assert, waitUntil } from '../../../base/index.ts';
 import { type DeploymentStatus, MAX_DEPLOYMENT_WAIT_MS, type RequestOf } from '../../../contract/index.ts';
 import {
   acceptStackRequest,
   admitPreview,
   cancelDeployment,
   contentOf,
+  type DeploymentPlan,
   ingressNetwork,
   latestRecord,
   nodesWithVolumes,
@@ -99,6 +100,22 @@ export function stackHandlers(ports: ApiPorts) {
     'POST /stacks/{name}/cancel': (exchange) => cancel(ports, exchange).then(json),
     'DELETE /stacks/{name}': (exchange) => remove(ports, submit, exchange).then(json),
   } satisfies Handlers;
+}
+
+/** Returns the authorized plan of a deployment, and writes nothing. */
+export async function planOnly(
+  ports: ApiPorts,
+  exchange: Exchange<'plan'>,
+  body: RequestOf<'POST /stacks/{name}/deploy'>,
+): Promise<DeploymentPlan> {
+  const plans: DeploymentPlan[] = [];
+  const submit: Submit = (request, fields) =>
+    submitter(ports)(request, { ...fields, comparesRelease: false, onPlanned: (plan) => plans.push(plan) });
+  // The other query parameters of a deployment keep their defaults.
+  await deploy(ports, submit, exchange as Parameters<typeof deploy>[2], body);
+  const [planned] = plans;
+  assert(planned !== undefined, 'a request that is not refused has a plan');
+  return planned;
 }
 
 async function deploy(

@@ -5,6 +5,7 @@ import {
   type Caller,
   examineServices,
   findingsAbout,
+  findRehearsal,
   hasStartRequirements,
   type PlanInputs,
   type PlanRequest,
@@ -12,12 +13,13 @@ import {
   planDeployment,
   visibleView,
 } from '../../../control/index.ts';
-import { parentStackOf } from '../../../model/index.ts';
+import { advise, parentStackOf } from '../../../model/index.ts';
 import { storeError, type View } from '../../../store/index.ts';
 import { authorOf } from '../../access/author-rules.ts';
 import { jobOf } from '../../access/identity.ts';
 import { authorizeNetworks, authorizeProposedRevision } from '../../access/stack-rules.ts';
 import { apiError } from '../../errors.ts';
+import { invalid } from '../../http/errors.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { commit, consistentView, requireManager } from '../../manager/manager-access.ts';
 import { checkDeployedCertificates } from '../../manager/route-certificates.ts';
@@ -44,6 +46,8 @@ export interface SubmitRequest {
   readonly filePolicy?: FilePolicy | undefined;
   /** Runs after the authorization, unless the request is a dry run. */
   readonly beforeWrites?: (() => Promise<void>) | undefined;
+  /** Makes the request a dry run without a prediction, and receives what was decided. */
+  readonly onPlanned?: ((planned: DeploymentPlan) => void) | undefined;
 }
 
 /** Returns the name under which a request appears in the history of a stack. */
@@ -94,7 +98,7 @@ async function submit(
   checkFit: FitChecker,
   previewQueue: Semaphore,
   exchange: Exchange<keyof PlanQuery>,
-  { request, inputs, timeoutSeconds, skipsFit, comparesRelease, filePolicy, beforeWrites }: SubmitRequest,
+  { request, inputs, timeoutSeconds, skipsFit, comparesRelease, filePolicy, beforeWrites, onPlanned }: SubmitRequest,
 ): Promise<Plan> {
   const { swarm, random } = ports;
   const { signal } = exchange;
@@ -138,7 +142,7 @@ async function submit(
   }
   const volumeSteps = preceding.flatMap(({ steps }) => steps);
   // A request that is only checked has unread images, and a restored stack gets its volumes from the trash.
-  const databases = comparesRelease ? await examineDatabases(ports, draft, signal) : undefined;
+  const databases = comparesRelease || onPlanned ? await examineDatabases(ports, draft, signal) : undefined;
   const asksForUpgrade = request.kind === 'deploy' && Boolean(request.sent.UpgradedData?.length);
   const gathered = { running, databases, ...(volumeSteps.length > 0 && { volumeSteps }) };
   const isComplete = running === undefined && volumeSteps.length === 0 && !databases?.servers.size && !asksForUpgrade;
@@ -146,6 +150,11 @@ async function submit(
   const described = describePlan(planned, showsValues);
   const outdated = () => apiError('stack-plan-outdated', { name: described.Stack });
   if ((exchange.queryParams.get('plan') ?? described.Fingerprint) !== described.Fingerprint) throw outdated();
+  if (onPlanned !== undefined) {
+    onPlanned(planned);
+    return described;
+  }
+  if (!isDryRun) refuseUnrehearsed(request, planned);
   // These checks read files and snapshots on the nodes, which only an authorized request may do.
   const plan = withFindings(described, [
     ...preceding.flatMap(({ findings }) => findings),
@@ -186,4 +195,11 @@ async function examineRunningRelease(
   if (examiner === undefined || submission.transaction === undefined) return undefined;
   const plan = planBaselineExamination(view, submission.changes);
   return await examineServices(plan, (...call) => examiner.examineNode(...call), signal);
+}
+
+/** A client that cannot run a rehearsal must not skip it unawares. */
+function refuseUnrehearsed(request: PlanRequest, planned: DeploymentPlan): void {
+  const { Rehearse } = request.kind === 'deploy' ? request.sent : {};
+  if (Rehearse !== undefined && findRehearsal(planned, Rehearse === 'always') !== undefined)
+    throw invalid(advise`this release must be rehearsed first; deploy it with: ${{ Kind: 'deploy' }}`);
 }

@@ -20,7 +20,7 @@ import {
   matchesConstraints,
   type Node,
   nameOf,
-  parentStackOf,
+  parsePreviewStack,
   projectDirectories,
   type ReplicaHostname,
   rebuildsVolumes,
@@ -431,9 +431,9 @@ function planSwap(
     throw impossible(`more than ${MAX_HELD_SLOTS} tasks use the volume; scale them down`);
   const mounts = users.flatMap((replica) => volumeMountsOn(replica, node));
   // A volume that no service writes to can stay in the btrfs pool, which saves a copy. A preview is the exception,
-  // because its services would take the volume out of the pool again.
+  // because its services would take the volume out of the pool again. Those of a clone do not.
   const isOnNode = source.Kind === 'local-snapshot' && source.NodeID === node.ID;
-  const staysInPool = isOnNode && !users.some(writes) && parentStackOf(stack) === undefined;
+  const staysInPool = isOnNode && !users.some(writes) && parsePreviewStack(stack) === undefined;
   const Volumes = volumes.map(({ name, isOwned, isOutsidePool, ...record }) => ({
     ...record,
     ...lastGenerationOf(view, record),

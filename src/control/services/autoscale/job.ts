@@ -19,7 +19,7 @@ import type { LeaderJob } from '../../runtime/leader-job.ts';
 import { putIfUnchanged } from '../../runtime/writes.ts';
 import { nextReplicas, type Observation, recommend, type Usage } from './recommend.ts';
 
-/** The latest usage of the tasks of one node, by task ID. */
+/** The latest usage of the tasks of one node, by task ID. The ID of the node gives what its machine has left. */
 export type TaskUsage = Pick<ReadonlyMap<string, Usage>, 'get'>;
 
 /** Returns the latest samples of nodes. A node that does not respond is left out. */

@@ -18,6 +18,7 @@ export {
 } from './network.ts';
 export { payloadCreation, payloadRemoval, payloadUpdate } from './payload.ts';
 export { portClaims } from './port-owners.ts';
+export { isTimeZoneMount } from './preview-isolation.ts';
 export {
   type ServiceRequest,
   serviceCreation,

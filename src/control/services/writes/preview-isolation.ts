@@ -16,6 +16,7 @@ import {
   type ServiceSpec,
   STACK_LABEL,
   stackId,
+  stackOfClone,
   taskNetworks,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
@@ -23,6 +24,10 @@ import { controlError } from '../../errors.ts';
 
 /** Many projects mount these files, and they have no data. */
 const TIME_ZONE_FILES = ['/etc/localtime', '/etc/timezone'];
+
+export function isTimeZoneMount({ Type, Source = '', ReadOnly }: Mount): boolean {
+  return Type === 'bind' && ReadOnly === true && TIME_ZONE_FILES.includes(Source);
+}
 
 /**
  * @param spec It refers to its networks by ID.
@@ -66,6 +71,7 @@ export function previewPortWarnings(view: View, spec: ServiceSpec, before: Servi
 /** The removal of a preview deletes all volumes with its label, so no other service may keep data in one. */
 function* mountsOfPreviewVolumes(view: View, spec: ServiceSpec): Generator<string> {
   const canBePreview = (stack: string | undefined) => {
+    if (stackOfClone(stack) !== undefined) return true;
     const parent = parentStackOf(stack);
     return parent !== undefined && view.get('stack', stackId(parent))?.Previews !== undefined;
   };
@@ -103,8 +109,8 @@ function* findViolations(
 }
 
 function* mountViolations(mount: Mount, stack: string): Generator<string> {
-  const { Type, Source = '', ReadOnly, VolumeOptions = {} } = mount;
-  if (Type === 'tmpfs' || (Type === 'bind' && ReadOnly && TIME_ZONE_FILES.includes(Source))) return;
+  const { Type, Source = '', VolumeOptions = {} } = mount;
+  if (Type === 'tmpfs' || isTimeZoneMount(mount)) return;
   if (Type !== 'volume') {
     yield `a preview cannot mount ${Source} from a node; replace the mount with a volume in an override file`;
     return;

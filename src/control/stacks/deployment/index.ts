@@ -67,7 +67,7 @@ export { seededMounts } from './plan/volumes/hidden-files.ts';
 export type { AnonymousData, ImagePaths } from './plan/volumes/implicit-volumes.ts';
 export { asRevisionService, compareStack, matchesRevision, type ServiceChange } from './revisions/compare.ts';
 export { allDeployments, latestOperations, operationsInProgress, putDeployment } from './revisions/deployments.ts';
-export { reusableCredentials } from './revisions/live-content.ts';
+export { liveContent, reusableCredentials } from './revisions/live-content.ts';
 export {
   baseRevision,
   contentOf,
@@ -79,13 +79,20 @@ export {
 } from './revisions/lookup.ts';
 export { seriesName } from './revisions/payload-versions.ts';
 export { type ProjectFileUpdate, projectFileUpdates } from './revisions/project-files.ts';
+export { assessService, meetsCondition } from './revisions/readiness.ts';
 export { recordsWrittenBy, stackVolumeLocations } from './revisions/stack-volumes.ts';
 export { untrackedDataWarnings } from './revisions/untracked-data.ts';
 export { adviseMembers, awaitsCheck } from './rollout/cluster-members.ts';
 export { type CompareSnapshots, dataComparisonJob } from './rollout/data-comparison.ts';
 export { upgradedServiceOf } from './rollout/data-upgrade.ts';
 export { cancelDeployment, describeDataRollback, stopDeployment } from './rollout/fail-deployment.ts';
-export { FAILURE_LOG_LINES, failureLogJob, type LogTailReader, storedLogLine } from './rollout/failure-log.ts';
+export {
+  awaitsFailureLog,
+  FAILURE_LOG_LINES,
+  failureLogJob,
+  type LogTailReader,
+  storedLogLine,
+} from './rollout/failure-log.ts';
 export { stackLoop } from './rollout/loop.ts';
 export { releaseSnapshotJob } from './rollout/release-snapshots.ts';
 export { routeTransferLoop } from './rollout/route-transfer.ts';

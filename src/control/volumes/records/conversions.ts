@@ -6,6 +6,7 @@ import {
   locksOf,
   type Service,
   STACK_LABEL,
+  stackOfClone,
   type Task,
   type VolumeOperation,
   type VolumeRecord,
@@ -28,7 +29,8 @@ export type ConversionState =
 /** A volume enters the pool when a service with snapshots writes to it, and leaves when its stack has no such service. */
 function isMisplaced(view: View, record: VolumeRecord): boolean {
   const { Name, State, Claims, IsPooled } = record;
-  if (State === 'new' || isHostPath(Name)) return false;
+  // The volume of a clone shares its blocks with a snapshot, and is deleted soon.
+  if (State === 'new' || isHostPath(Name) || stackOfClone(record.Stack) !== undefined) return false;
   const writers = Claims.flatMap(({ ServiceID }) => view.get('service', ServiceID)?.Spec ?? []);
   if (writers.some(hasSnapshots)) return !IsPooled;
   if (!IsPooled) return false;

@@ -2,9 +2,12 @@
 
 import type {
   Author,
+  ConfigSpec,
   NetworkSpec,
   NodeId,
+  PayloadKind,
   RevisionContent,
+  RevisionService,
   StackRequest,
   VolumeStep,
 } from '../../../../model/index.ts';
@@ -44,7 +47,16 @@ interface RemovalRequest {
   readonly removesVolumes?: boolean | undefined;
 }
 
-export type PlanRequest = DeployRequest | RollbackRequest | RemovalRequest;
+/** One stage of a clone, which the leader submits. Its services refer to the other objects by name. */
+export interface CloneStageRequest {
+  readonly kind: 'clone';
+  readonly stack: string;
+  readonly services: readonly RevisionService[];
+  readonly networks: readonly NetworkSpec[];
+  readonly payloads: Readonly<Record<PayloadKind, readonly ConfigSpec[]>>;
+}
+
+export type PlanRequest = DeployRequest | RollbackRequest | RemovalRequest | CloneStageRequest;
 
 /** Who has sent a request, and what they may do. Each `authorize` function throws if they may not. */
 export interface Caller extends Pick<RevisionContext, 'permissions' | 'visible'> {

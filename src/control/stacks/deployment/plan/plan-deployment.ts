@@ -8,6 +8,7 @@ import { emptiedVariables } from './checkout/emptied-variables.ts';
 import { dataAtRisk, dataLeftBehind } from './effects/change-effects.ts';
 import type { DeployRequest, PlanInputs, PlanRequest } from './inputs.ts';
 import { withCurrentNodes } from './placement/colocation.ts';
+import { proposeCloneStage } from './propose-clone.ts';
 import { emptyRevision, type ProposedRevision, requestedRevision, withFindings } from './proposed-revision.ts';
 import { proposeRollback } from './rollback/propose-rollback.ts';
 import { rollbackTarget } from './rollback/rollback-target.ts';
@@ -65,6 +66,8 @@ function propose(view: View, request: PlanRequest, inputs: PlanInputs, steps: re
       return copyRevision(view, request, inputs);
     case 'removal':
       return emptyRevision(view, request.stack, 'removal');
+    case 'clone':
+      return proposeCloneStage(view, request, inputs);
     default:
       return unreachable(request);
   }

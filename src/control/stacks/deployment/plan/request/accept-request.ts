@@ -89,6 +89,8 @@ export function* acceptStackRequest(stack: string, request: StackRequest): Gener
     throw invalidStack(advise`the request has no services; use "${{ Kind: 'remove-stack', Stack: stack }}" instead`);
   if (request.FileConflicts !== undefined && !conflictResolutions.includes(request.FileConflicts))
     throw invalidStack(`FileConflicts must be one of ${conflictResolutions.join(', ')}`);
+  if (request.Rehearse !== undefined && !['always', 'risky'].includes(request.Rehearse))
+    throw invalidStack('Rehearse must be always or risky');
   if (request.Protection !== undefined) checkProtection(stack, request.Protection);
   checkMembers(
     stack,
@@ -138,13 +140,14 @@ export function* acceptStackRequest(stack: string, request: StackRequest): Gener
   };
 }
 
-function checkProtection(stack: string, { Standby, Snapshots, Backup }: StackProtection): void {
+function checkProtection(stack: string, { Standby, Snapshots, Backup, Drill }: StackProtection): void {
   if (parentStackOf(stack) !== undefined) throw invalidStack('a preview has no standby, snapshots or backups');
   const { standby, snapshots, backup } = protectionLabels;
   for (const [label, value] of [
     [standby, Standby],
     [snapshots, Snapshots],
     [backup, Backup],
+    ['ruche.backup.drill', Drill],
   ] as const)
     if (value) about('x-ruche', () => checkLabels({ [label]: value }, 'service'));
 }

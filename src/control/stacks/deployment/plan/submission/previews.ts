@@ -4,8 +4,10 @@ import type { Instant } from '../../../../../base/index.ts';
 import {
   advise,
   COMMAND,
+  cloneId,
   type Explanation,
   isReservedForPreviews,
+  MAX_CLONE_LIFETIME_MS,
   MAX_PREVIEW_STACK_LENGTH,
   nameInPreview,
   type PayloadKind,
@@ -17,6 +19,7 @@ import {
   type StackRequest,
   type StoredStack,
   stackId,
+  stackOfClone,
 } from '../../../../../model/index.ts';
 import type { View } from '../../../../../store/index.ts';
 import { controlError } from '../../../../errors.ts';
@@ -49,9 +52,11 @@ export function isPreview(view: View, stack: string | undefined): boolean {
   return parentStackOf(stack) !== undefined && view.get('stack', stackId(stack ?? ''))?.Preview !== undefined;
 }
 
-/** Returns the previews of a stack that have not been removed. */
+/** Returns the previews of a stack that have not been removed. Its clones do not count. */
 export function previewsOf(view: View, parent: string): StoredStack[] {
-  return [...view.find('stack', 'parent', parent)].filter((stack) => !isRemoved(stack));
+  return [...view.find('stack', 'parent', parent)].filter(
+    (stack) => !isRemoved(stack) && !stackOfClone(stack.Spec.Name),
+  );
 }
 
 /**
@@ -59,8 +64,11 @@ export function previewsOf(view: View, parent: string): StoredStack[] {
  * such a name too, and its data must never expire.
  */
 export function isUndeployedPreview(view: View, stack: string): boolean {
-  const hasHadPreviews = view.get('stack', stackId(parentStackOf(stack) ?? ''))?.Previews !== undefined;
-  return hasHadPreviews && view.get('stack', stackId(stack)) === undefined && servicesOfStack(view, stack).size === 0;
+  const isExpected =
+    stackOfClone(stack) === undefined
+      ? view.get('stack', stackId(parentStackOf(stack) ?? ''))?.Previews !== undefined
+      : view.get('clone', cloneId(stack)) !== undefined;
+  return isExpected && view.get('stack', stackId(stack)) === undefined && servicesOfStack(view, stack).size === 0;
 }
 
 /**
@@ -94,6 +102,8 @@ function checkUndeployedLimit(view: View, parent: string, stack: string): void {
  */
 export function admitPreview(view: View, stack: string): PreviewSettings | undefined {
   if (!isReservedForPreviews(stack)) return undefined;
+  if (stackOfClone(stack) !== undefined)
+    throw refused(`${stack} is the name of a clone, which only the cluster can change`);
   const parent = parentStackOf(stack);
   const stored = view.get('stack', stackId(stack));
   if (parent === undefined)
@@ -135,6 +145,8 @@ export function previewFields(
     if (isUndeployedPreview(view, stack)) return { Preview: { ExpiresAt: now } };
     return { ...(Preview && { Preview }), ...(Previews && { Previews: settingsAfterRemoval(Previews) }) };
   }
+  // The authorization of every request calls `admitPreview`, so only the leader deploys a clone.
+  if (stackOfClone(stack) !== undefined) return { Preview: Preview ?? { ExpiresAt: now + MAX_CLONE_LIFETIME_MS } };
   const settings = admitPreview(view, stack);
   if (settings === undefined) return Previews === undefined ? {} : { Previews };
   const isComplete = Preview?.IsComplete ?? (origin === 'deploy' && kept === undefined && volumeSteps.length === 0);

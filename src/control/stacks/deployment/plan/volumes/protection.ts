@@ -65,7 +65,10 @@ export function withProtectionLabels(
     const isCovered =
       isJob(Spec) && !hasDump(Spec) && potentialDataMounts(Spec).every((mount) => savedNames.has(dataNameOf(mount)));
     const isMember = potentialDataMounts(Spec).length > 0 && !obstacles.has(Spec) && !declinesGroup(Spec);
+    const isBackedUp =
+      canBackUp(Spec) && !isCovered && isSet(Spec.Labels?.[protectionLabels.backup] ?? protection.Backup);
     const values = [
+      ['ruche.backup.drill', isBackedUp ? protection.Drill : undefined],
       [protectionLabels.standby, isMember ? protection.Standby : undefined],
       [protectionLabels.snapshots, isMember ? protection.Snapshots : undefined],
       [protectionLabels.backup, canBackUp(Spec) && !isCovered ? protection.Backup : undefined],
@@ -223,7 +226,11 @@ export function withProtectionWarnings(
   // If `x-ruche` requires one group, the placement step has already reported why there are several.
   const separation = requiresGroup(protection) ? undefined : describeSeparateGroups(findProtectedGroups(specs));
   const separate = separation === undefined ? [] : [warning('half-protected', proposed.stack, separation)];
-  const refusals = [...refuseUnprotectedData(proposed, protection), ...refuseSeparateBackups(proposed, protection)];
+  const refusals = [
+    ...refuseUnprotectedData(proposed, protection),
+    ...refuseSeparateBackups(proposed, protection),
+    ...refuseIdleDrill(proposed, protection),
+  ];
   return withFindings(proposed, [...refusals, ...gaps, ...separate, ...notes]);
 }
 
@@ -268,4 +275,12 @@ function refuseSeparateBackups(proposed: ProposedRevision, protection: StackProt
   const names = formatList(members.map(nameOfSpec).sort());
   const reason = `the backups of ${names} would show different instants, so they may disagree after a restore; for one instant, add "snapshots: 24h" under x-ruche`;
   return [refusal('half-protected', proposed.stack, reason, '"snapshots: off" under x-ruche')];
+}
+
+function refuseIdleDrill(proposed: ProposedRevision, protection: StackProtection | undefined): Finding[] {
+  const specs = specsOf(proposed);
+  const isAsked = isSet(protection?.Drill) || specs.some(({ Labels }) => isSet(Labels?.['ruche.backup.drill']));
+  if (!isAsked || specs.some(hasBackupSchedule)) return [];
+  const reason = 'a drill needs backups, and no service of the stack has a schedule for them';
+  return [refusal('half-protected', proposed.stack, reason, '"backup: \'@daily\'" under x-ruche')];
 }

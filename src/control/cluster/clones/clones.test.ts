@@ -1,0 +1,143 @@
+import * as fc from 'fast-check';
+import { describe, expect, test } from 'vitest';
+import { ComposeWorld } from '../../../../test/support/control/compose-world.ts';
+import {
+  type CloneResult,
+  findExcludedOptions,
+  Permissions,
+  parentStackOf,
+  previewOfObjectName,
+  type RevisionRecord,
+  type RevisionService,
+} from '../../../model/index.ts';
+import { admitPreview } from '../../stacks/deployment/index.ts';
+import { drillStateOf } from './drill-schedule.ts';
+import { Sealer } from './seal.ts';
+import { nameOfService, revisionAt, runningRelease, withDependencies } from './selection.ts';
+import { isSameFailure } from './verdict.ts';
+
+const CLONE = 'shop--clone-0a1b2c';
+
+function seal(service: object, top: object = {}, files: Record<string, string> = {}) {
+  const world = new ComposeWorld();
+  world.up({ db: service }, { top, files });
+  const release = runningRelease(world.view, 'shop');
+  const sealer = new Sealer(world.view, CLONE, 'shop');
+  const [sealed = expect.unreachable()] = release.content.Services.map((each) => sealer.seal(release, each, false));
+  return { ...sealed, ...sealer.objects };
+}
+
+describe('the seal', () => {
+  test('leaves a service nothing that it shares with its stack, or that leads outside', () => {
+    const labels = { 'ruche.http.host': 'shop.test', 'ruche.http.port': '80', 'traefik.enable': 'true' };
+    const { Spec, Networks, Payloads } = seal(
+      {
+        ports: ['8080:81'],
+        dns: ['192.0.2.1'],
+        volumes: ['data:/data'],
+        secrets: ['key'],
+        container_name: 'database',
+        logging: { driver: 'gelf', options: { 'gelf-address': 'udp://192.0.2.1:12201' } },
+        deploy: { labels, resources: { reservations: { memory: '10m' }, limits: { memory: '2g' } } },
+      },
+      { secrets: { key: { file: './key' } } },
+      { key: 'password' },
+    );
+    expect(findExcludedOptions(Spec)).toEqual([]);
+    expect(JSON.stringify(Spec)).not.toMatch(
+      /shop\.test|192\.0\.2|shop_data|shop_key|container-name|Ports|Reservations/,
+    );
+    expect(Spec.TaskTemplate?.Resources?.Limits?.MemoryBytes).toBe(2 * 1024 ** 3);
+    const Aliases = expect.arrayContaining(['db', 'shop_db']);
+    expect(Spec.TaskTemplate?.Networks).toEqual([{ Target: `${CLONE}_net1`, Aliases }]);
+    expect(Networks).toMatchObject([{ Internal: true }]);
+    expect(Payloads).toMatchObject([{ Kind: 'secret', Spec: { Name: `${CLONE}_1` } }]);
+  });
+
+  test.each([
+    [{ volumes: ['/srv/data:/data'] }, 'mounts /srv/data, which is a path of its host'],
+    [{ volumes: ['/var/run/docker.sock:/var/run/docker.sock'] }, 'mounts /var/run/docker.sock'],
+    [{ network_mode: 'host' }, 'uses the network of its host'],
+    [{ privileged: true }, 'is privileged'],
+    [{ pid: 'host' }, 'shares the processes of its host'],
+  ])('refuses %j', (service, reason) => {
+    expect(() => seal(service)).toThrow(`shop_db cannot run in a clone, because it ${reason}`);
+  });
+
+  test('leaves out a host path that the service ignores', () => {
+    const { Spec } = seal({ volumes: ['/srv/cache:/cache'], deploy: { labels: { 'ruche.volume.ignore': '/cache' } } });
+    expect(Spec.TaskTemplate?.ContainerSpec?.Mounts).toEqual([]);
+  });
+});
+
+test('only the cluster deploys a clone, and only its owner or an administrator can enter it', () => {
+  expect([parentStackOf(CLONE), previewOfObjectName(`${CLONE}_db`)]).toEqual(['shop', CLONE]);
+  expect(() => admitPreview(new ComposeWorld().view, CLONE)).toThrow('only the cluster can change');
+  const operates = (grant: object, clones: string[] = []) =>
+    new Permissions([{ Role: 'operator', ...grant }], undefined, undefined, clones).operates(CLONE);
+  expect([operates({ Stack: 'shop' }, [CLONE]), operates({ Role: 'admin' })]).toEqual([true, true]);
+  expect([operates({ Stack: 'shop' }), operates({}), operates({ Stack: 'blog' }, [CLONE])]).not.toContain(true);
+  expect(operates({ Stack: 'shop', PreviewsOnly: true }, [CLONE])).toBe(false);
+});
+
+test('a selection has all that its services depend on, also through jobs that it skips', async () => {
+  const graph = fc.array(fc.record({ edges: fc.array(fc.nat()), isJob: fc.boolean() }), { minLength: 1, maxLength: 8 });
+  await fc.assert(
+    fc.asyncProperty(graph, async (nodes) => {
+      const edgesOf = (index: number) => (index === 0 ? [] : (nodes[index]?.edges ?? []).map((edge) => edge % index));
+      const services = nodes.map(
+        (_node, index): RevisionService => ({
+          Spec: { Name: `${index}` },
+          DependsOn: edgesOf(index).map((other) => ({ Service: `${other}`, Condition: 'healthy' })),
+        }),
+      );
+      const reach = (index: number): number[] => [index, ...[...new Set(edgesOf(index))].flatMap(reach)];
+      const isJob = (index: number | string) => nodes[Number(index)]?.isJob === true;
+      const root = nodes.length - 1;
+      const selected = withDependencies(services, new Set([`${root}`]), (each) => isJob(nameOfService(each)));
+      const names = selected.map(nameOfService);
+      expect(new Set(names.map(Number))).toEqual(new Set(reach(root).filter((index) => !isJob(index))));
+      for (const [position, { DependsOn }] of selected.entries())
+        for (const { Service } of DependsOn) expect(names.slice(0, position)).toContain(Service);
+    }),
+    { seed: 1 },
+  );
+});
+
+test('data runs with the last revision that had ended by its time, and not with one that was rolled back', () => {
+  const at = (minute: number) => `2027-01-01T00:0${minute}:00Z`;
+  const History = (['succeeded', 'rolled-back', 'succeeded'] as const).map(
+    (State, index): RevisionRecord => ({
+      Number: index + 1,
+      Origin: 'deploy',
+      State,
+      CreatedAt: at(3 * index),
+      EndedAt: at(3 * index + 2),
+    }),
+  );
+  expect([1, 2, 5, 7, 8].map((minute) => revisionAt({ History }, at(minute)))).toEqual([undefined, 1, 1, 1, 3]);
+});
+
+test('two jobs fail in the same way only if their logs differ in nothing but numbers', () => {
+  const failure = (...Output: string[]): CloneResult => ({ Service: 'a', Kind: 'job', Stage: 'release', Output });
+  expect(isSameFailure(failure('12:00 no such host'), failure('12:07 no such host'))).toBe(true);
+  expect(isSameFailure(failure('duplicate key', 'exit 1'), failure('column exists', 'exit 1'))).toBe(false);
+});
+
+describe('the key drill', () => {
+  const db = { volumes: ['data:/data'] };
+
+  test('is refused without backups', () => {
+    const top = { 'x-ruche': { drill: '@daily' } };
+    expect(() => new ComposeWorld().up({ db }, { top })).toThrow('a drill needs backups');
+  });
+
+  test('makes a drill due at its next time, and overdue an hour later', () => {
+    const world = new ComposeWorld();
+    world.up({ db }, { top: { 'x-ruche': { backup: '@daily', drill: '@hourly' } } });
+    const { dueAt = 0, overdueAt = 0 } = drillStateOf(world.view, 'shop');
+    expect(dueAt - world.clock.now()).toBeGreaterThan(0);
+    expect(dueAt - world.clock.now()).toBeLessThanOrEqual(3_600_000);
+    expect(overdueAt - dueAt).toBe(3_600_000);
+  });
+});

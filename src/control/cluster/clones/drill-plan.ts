@@ -1,0 +1,111 @@
+/** Chooses the backups that a drill restores, and the services that it starts on them. */
+import { compareText } from '../../../base/index.ts';
+import {
+  advise,
+  type BackupSnapshot,
+  type CloneStage,
+  hasBackupSchedule,
+  isInHistory,
+  labelValue,
+  loadCommandOf,
+  type RevisionService,
+  rebuildsVolumes,
+  type ServiceSpec,
+} from '../../../model/index.ts';
+import type { View } from '../../../store/index.ts';
+import { findArchivedMounts } from '../../data/backups/index.ts';
+import { cloneImpossible } from './errors.ts';
+import type { CloneNames, PlannedClone } from './plans.ts';
+import { dataVolumesOf, Sealer } from './seal.ts';
+import { checkData, hasDataOf, nameOfService, runningRelease, runsToEnd, withDependencies } from './selection.ts';
+
+/** A backup from a node whose clock is ahead counts too. */
+const END_OF_TIME = '9999-01-01T00:00:00Z';
+
+export const checkOf = (spec: ServiceSpec): string | undefined => labelValue(spec, 'ruche.backup.check');
+
+/**
+ * Plans a drill with the running release, because a restore would use that too. If a backup has both files and a dump, a
+ * second stage tries the dump.
+ *
+ * @param repository The snapshots of all clusters that use the repository.
+ * @throws {RucheError} `clone-impossible` if data with a backup schedule has no backup, or if a service cannot be sealed.
+ */
+export function planDrill(view: View, names: CloneNames, repository: readonly BackupSnapshot[]): PlannedClone {
+  const release = runningRelease(view, names.Stack);
+  const all = release.content.Services;
+  const ofStack = repository.filter(
+    ({ Stack, ClusterID }) => Stack === names.Stack && ClusterID === view.cluster()?.ID,
+  );
+  const backups = new Map(all.map((service) => [service.Spec, newestBackupOf(view, service.Spec, ofStack)]));
+  const isTried = ({ Spec }: RevisionService) =>
+    Boolean(backups.get(Spec)?.length) || hasBackupSchedule(Spec) || checkOf(Spec) !== undefined;
+  const roots = new Set(all.filter(isTried).map(nameOfService));
+  const services = withDependencies(all, roots, (service) => runsToEnd(view, service));
+
+  const files = new Map<string | undefined, BackupSnapshot>();
+  const soleDumps: BackupSnapshot[] = [];
+  const extraDumps: BackupSnapshot[] = [];
+  for (const { Spec } of services) {
+    const saved = backups.get(Spec) ?? [];
+    for (const snapshot of saved) if (snapshot.Kind === 'files') files.set(snapshot.Volume, snapshot);
+    const dump = saved.find(({ Kind }) => Kind === 'dump');
+    if (dump !== undefined) (saved.length === 1 ? soleDumps : extraDumps).push(dump);
+  }
+  const Snapshots = [...files.values(), ...soleDumps];
+  const damaged = [...Snapshots, ...extraDumps].find(({ Problem }) => Problem !== undefined);
+  if (damaged?.Problem !== undefined) throw cloneImpossible(damaged.Problem);
+  if (Snapshots.length === 0)
+    throw cloneImpossible(advise`the repository has no backup of ${names.Stack}; run: ${{ Kind: 'back-up' }}`);
+  const notes = checkData(services, Snapshots, (spec, { name, isWritable }) =>
+    isWritable && hasBackupSchedule(spec)
+      ? `the repository has no backup of volume ${name} of ${spec.Name}`
+      : undefined,
+  );
+
+  const sealer = new Sealer(view, names.Name, names.Stack);
+  const Services = services.map((service) => sealer.seal(release, service, true));
+  const Stages: CloneStage[] = [{ Kind: 'data', Services, Snapshots }];
+  const loadable = extraDumps.filter(({ Service }) =>
+    services.some(({ Spec }) => Spec.Name === Service && loadCommandOf(Spec) !== undefined),
+  );
+  if (loadable.length > 0) Stages.push({ Kind: 'dumps', Services, Snapshots: loadable });
+  const untried = extraDumps.filter((dump) => !loadable.includes(dump));
+  const unchecked = services.every(({ Spec }) => checkOf(Spec) === undefined);
+  return {
+    plan: { Stages, ...sealer.objects },
+    notes: [
+      ...notes,
+      ...untried.map(({ Service }) => `The dump of ${Service} is not tried, because it has no command that loads it.`),
+      ...(unchecked
+        ? ['No service has the label ruche.backup.check, so this only shows that the services start.']
+        : []),
+    ],
+  };
+}
+
+/**
+ * Returns the newest archive of each volume of a service, and its newest dump. A kind that its backups no longer
+ * include is left out. Only the present volumes count, and not earlier ones with the same name.
+ */
+function newestBackupOf(view: View, spec: ServiceSpec, snapshots: readonly BackupSnapshot[]): BackupSnapshot[] {
+  const newest = new Map<string | undefined, BackupSnapshot>();
+  const mounts = view.byName('service', spec.Name ?? '').flatMap((service) => findArchivedMounts(view, service));
+  const archived = new Set(dataVolumesOf(spec, mounts).map(({ name }) => name));
+  for (const { name } of dataVolumesOf(spec)) {
+    const records = [...view.find('volumeRecord', 'volume', name)];
+    const isOfVolume = (snapshot: BackupSnapshot) =>
+      hasDataOf(snapshot, spec, name) &&
+      records.some(({ ID }) => snapshot.VolumeIDs?.includes(ID)) &&
+      isInHistory(snapshot, records, END_OF_TIME) &&
+      // The files of one member would disagree with the others.
+      (snapshot.Kind === 'dump' || !rebuildsVolumes(spec));
+    const ofVolume = snapshots.filter(isOfVolume).sort((a, b) => compareText(a.Time, b.Time));
+    const [files, dump] = ['files', 'dump'].map((kind) => ofVolume.findLast(({ Kind }) => Kind === kind));
+    // A backup takes its dump after its archives.
+    const hasNewerDump = dump !== undefined && (files === undefined || Date.parse(dump.Time) >= Date.parse(files.Time));
+    if (files !== undefined && (!hasNewerDump || archived.has(name))) newest.set(name, files);
+    if (hasNewerDump) newest.set(undefined, dump);
+  }
+  return [...newest.values()];
+}

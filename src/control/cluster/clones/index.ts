@@ -1,0 +1,19 @@
+/**
+ * Runs sealed, temporary copies of stacks: for a command on past data, for the rehearsal of a release, and for the drill of
+ * a backup. Start with `loop.ts`. See docs/design/clones.md.
+ */
+export { DRILL_LABEL, drillScheduleLoop, drillStateOf } from './drill-schedule.ts';
+export { cloneImpossible } from './errors.ts';
+export { type CloneIo, cloneAdmissionJob, drillCheckJob } from './jobs.ts';
+export { cloneLoop } from './loop.ts';
+export { type CloneData, findRehearsal, planExec, planRehearsal, servicesForExec } from './plans.ts';
+export {
+  type CloneRequest,
+  cloneCreation,
+  cloneEnd,
+  cloneRenewal,
+  isActive as isCloneActive,
+  newCloneNames,
+} from './records.ts';
+export { dataVolumesOf } from './seal.ts';
+export { hasDataOf, releaseAt, runningRelease } from './selection.ts';

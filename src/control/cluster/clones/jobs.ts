@@ -1,0 +1,157 @@
+/** The I/O of clones on the leader: finding their backups and their nodes, and running the checks of a drill. */
+import { formatShellArgument, messageOf, plainMessageOf, RucheError } from '../../../base/index.ts';
+import { type BackupSnapshot, type Clone, type CloneResult, type NodeId, nameInCopy } from '../../../model/index.ts';
+import type { Commit, Transaction, View } from '../../../store/index.ts';
+import { findPrimary } from '../../replicas/tasks/index.ts';
+import type { LeaderJob } from '../../runtime/leader-job.ts';
+import { putIfUnchanged } from '../../runtime/writes.ts';
+import type { TaskUsage, UsageReader } from '../../services/autoscale/index.ts';
+import { FAILURE_LOG_LINES, storedLogLine } from '../../stacks/deployment/index.ts';
+import { checkOf, planDrill } from './drill-plan.ts';
+import { candidateNodes, placeClone } from './placement.ts';
+import { cloneEnd, withStatus } from './records.ts';
+import { planOf, stageOf } from './stages.ts';
+import { describeFailure, nextStage, withResults } from './verdict.ts';
+
+const MINUTE_MS = 60_000;
+/** A repository can be locked or unreachable for a moment. */
+const LISTING_ATTEMPTS = 3;
+/** The output of a check is untrusted, so only its end is kept. */
+const MAX_OUTPUT_CHARACTERS = 16_384;
+
+export interface CloneIo {
+  /** Lists the snapshots of the cluster's repository. */
+  listBackups(signal: AbortSignal): Promise<readonly BackupSnapshot[]>;
+  /** Yields the standard output of a shell command in a container, and throws unless it succeeds. */
+  runCommand(nodeId: NodeId, request: Command, signal: AbortSignal): AsyncIterable<Uint8Array>;
+  /** Returns a monotonic time in milliseconds. */
+  now(): number;
+}
+
+interface Command {
+  readonly containerId: string;
+  readonly command: string;
+}
+
+const cloneKeys = {
+  keys: (view: View) => Array.from(view.list('clone'), ({ ID }) => ID),
+  changedKeys: ({ changes }: Commit) => changes.flatMap(({ table, id }) => (table === 'clone' ? id : [])),
+  dueAt: () => 0,
+};
+
+interface Survey {
+  readonly usage: ReadonlyMap<string, TaskUsage>;
+  readonly backups: readonly BackupSnapshot[];
+}
+
+/** Gives a requested clone its nodes, and a drill also its plan. */
+export function cloneAdmissionJob(
+  io: CloneIo,
+  readUsage: UsageReader,
+): LeaderJob<{ nodes: NodeId[]; isDrill: boolean }, Survey> {
+  return {
+    name: 'clone-admission',
+    timeoutMs: 10 * MINUTE_MS,
+    backoff: { initialMs: 1_000, maxMs: 10_000 },
+    concurrency: 8,
+    ...cloneKeys,
+    input(view, id) {
+      const clone = view.get('clone', id);
+      if (clone?.Status.State !== 'requested') return undefined;
+      return { nodes: candidateNodes(view, clone), isDrill: clone.Spec.Purpose === 'drill' };
+    },
+    async perform({ nodes, isDrill }, signal) {
+      const backups = isDrill ? await io.listBackups(signal) : [];
+      return { backups, usage: await readUsage(nodes, signal) };
+    },
+    record(view, id, outcome, { now }) {
+      const clone = view.get('clone', id);
+      if (clone?.Status.State !== 'requested') return undefined;
+      if (outcome.kind === 'succeeded') return admit(view, clone, outcome.result, now);
+      if (outcome.failures < LISTING_ATTEMPTS) return undefined;
+      const isDrill = clone.Spec.Purpose === 'drill';
+      return cloneEnd(clone, isDrill ? 'failed' : 'inconclusive', messageOf(outcome.error), now);
+    },
+  };
+}
+
+function admit(view: View, requested: Clone, { usage, backups }: Survey, now: number): Transaction {
+  let clone = requested;
+  try {
+    if (clone.Spec.Purpose === 'drill') {
+      const { plan: Plan, notes: Notes } = planDrill(view, clone.Spec, backups);
+      const Snapshots = Plan.Stages.flatMap((stage) => stage.Snapshots);
+      clone = withStatus({ ...clone, Internal: { ...clone.Internal, Plan } }, { Snapshots, Notes });
+    }
+    const Nodes = placeClone(view, clone, planOf(clone), usage);
+    const placed = { ...clone, Internal: { ...clone.Internal, Nodes } };
+    return putIfUnchanged('clone', withStatus(placed, { State: 'preparing' }));
+  } catch (error) {
+    if (!(error instanceof RucheError)) throw error;
+    // A drill without a plan has found something wrong with the backups. A lack of room says nothing about them.
+    return cloneEnd(clone, clone.Internal.Plan === undefined ? 'failed' : 'inconclusive', plainMessageOf(error), now);
+  }
+}
+
+interface Check extends Pick<CloneResult, 'Service' | 'Stage'> {
+  /** It is absent if the service has stopped since its deployment. */
+  readonly target?: Command & { readonly nodeId: NodeId };
+}
+
+/** Runs the commands in the label `ruche.backup.check` after each stage of a drill. */
+export function drillCheckJob(io: CloneIo): LeaderJob<Check[], CloneResult[]> {
+  return {
+    name: 'drill-checks',
+    timeoutMs: 60 * MINUTE_MS,
+    backoff: { initialMs: 1_000, maxMs: 10_000 },
+    concurrency: 8,
+    ...cloneKeys,
+    input(view, id) {
+      const clone = view.get('clone', id);
+      return clone?.Status.State === 'checking' ? checksOf(view, clone) : undefined;
+    },
+    perform: (checks, signal) => Array.fromAsync(checks, (check) => runCheck(io, check, signal)),
+    record(view, id, outcome, { now }) {
+      const stored = view.get('clone', id);
+      if (stored?.Status.State !== 'checking') return undefined;
+      if (outcome.kind === 'failed')
+        return cloneEnd(stored, 'failed', `a check could not finish: ${messageOf(outcome.error)}`, now);
+      const clone = withResults(stored, outcome.result);
+      const failure = outcome.result.find(({ Failure }) => Failure !== undefined);
+      if (failure !== undefined) return cloneEnd(clone, 'failed', describeFailure(failure), now);
+      const isLast = clone.Status.Stage === planOf(clone).Stages.length - 1;
+      return isLast ? cloneEnd(clone, 'passed', undefined, now) : nextStage(clone);
+    },
+  };
+}
+
+function checksOf(view: View, clone: Clone): Check[] {
+  const { Kind: Stage, Services } = stageOf(clone);
+  return Services.flatMap(({ Origin: Service, Spec }) => {
+    const command = checkOf(Spec);
+    if (command === undefined) return [];
+    const [service] = view.byName('service', nameInCopy(clone.Spec.Name, clone.Spec.Stack, Service));
+    const running = service && [...view.tasksOfService(service.ID)].find(({ Status }) => Status.State === 'running');
+    const task = (service && findPrimary(view, service.ID)) ?? running;
+    const containerId = task?.Status.ContainerStatus?.ContainerID;
+    if (task?.NodeID === undefined || !containerId) return { Service, Stage };
+    return { Service, Stage, target: { nodeId: task.NodeID, containerId, command } };
+  });
+}
+
+async function runCheck(io: CloneIo, { Service, Stage, target }: Check, signal: AbortSignal): Promise<CloneResult> {
+  const subject = { Service, Kind: 'check', Stage } as const;
+  if (target === undefined) return { ...subject, Failure: 'the service is no longer running', Output: [] };
+  // The wrapper always succeeds and prints the exit status last, because a node drops the output of a command that fails.
+  const command = `set +e; (set -e; eval ${formatShellArgument(target.command)}) 2>&1; printf '\\n%s' "$?"`;
+  const startedAt = io.now();
+  const decoder = new TextDecoder();
+  let text = '';
+  for await (const chunk of io.runCommand(target.nodeId, { containerId: target.containerId, command }, signal))
+    text = (text + decoder.decode(chunk, { stream: true })).slice(-MAX_OUTPUT_CHARACTERS);
+  const lines = text.split('\n');
+  const status = Number(lines.pop());
+  const Output = lines.map(storedLogLine).filter(Boolean).slice(-FAILURE_LOG_LINES);
+  const DurationMs = Math.round(io.now() - startedAt);
+  return { ...subject, DurationMs, ...(status !== 0 && { Failure: `it exited with code ${status}` }), Output };
+}

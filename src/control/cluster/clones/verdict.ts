@@ -1,0 +1,131 @@
+/** Decides what follows from the deployment of a clone's stage. */
+import { assert, type Instant, unreachable } from '../../../base/index.ts';
+import {
+  type Clone,
+  type CloneResult,
+  type DeploymentFailure,
+  equalCanonical,
+  nameInCopy,
+  type StoredStack,
+} from '../../../model/index.ts';
+import type { Transaction, View } from '../../../store/index.ts';
+import { assessService, awaitsFailureLog, latestRecord, meetsCondition } from '../../stacks/deployment/index.ts';
+import { cloneEnd, statusUpdate, withStatus } from './records.ts';
+import { nameOfService } from './selection.ts';
+import { planOf, stageOf } from './stages.ts';
+
+const IDS_AND_NUMBERS = /\w{25,}|\d+/g;
+
+/** Returns the write that concludes the current stage, or `undefined` while it runs. */
+export function concludeStage(view: View, clone: Clone, stack: StoredStack, now: Instant): Transaction | undefined {
+  const { State, Failure } = latestRecord(stack);
+  const hasEnded = stack.Deployment.Phase === 'ended';
+  if (Failure !== undefined)
+    return awaitsFailureLog(stack, now) ? undefined : concludeFailure(view, clone, stack, Failure, now);
+  if (clone.Spec.Purpose === 'exec')
+    return isUsable(view, clone, stack, now) ? statusUpdate(clone, { State: 'open' }) : undefined;
+  if (!hasEnded) return undefined;
+  assert(State === 'succeeded', 'a deployment without a failure succeeds', { id: clone.ID, State });
+  if (clone.Spec.Purpose === 'drill') return statusUpdate(clone, { State: 'checking' });
+
+  const { Kind } = stageOf(clone);
+  if (Kind === 'data') return nextStage(clone);
+  if (Kind === 'control') return cloneEnd(clone, 'failed', describeFailure(failureOfRelease(clone)), now);
+  return cloneEnd(withResults(clone, completedJobs(view, clone, stack)), 'passed', undefined, now);
+}
+
+export function nextStage(clone: Clone): Transaction {
+  return statusUpdate(clone, { State: 'preparing', Stage: clone.Status.Stage + 1 });
+}
+
+export function withResults(clone: Clone, results: readonly CloneResult[]): Clone {
+  return withStatus(clone, { Results: [...clone.Status.Results, ...results] });
+}
+
+export function describeFailure({ Service, Kind, Stage, Failure }: CloneResult): string {
+  const subject = { job: `the job ${Service}`, service: Service, check: `the check of ${Service}` }[Kind];
+  return `${subject} failed${Stage === 'dumps' ? ' with the data of the dumps' : ''}: ${Failure}`;
+}
+
+/** A command need not wait for the monitor period, but it must not run before the last dump is loaded. */
+function isUsable(view: View, { Spec }: Clone, { Deployment }: StoredStack, now: Instant): boolean {
+  if (Deployment.VolumeSteps?.Remaining.length) return false;
+  const [service] = view.byName('service', nameInCopy(Spec.Name, Spec.Stack, Spec.Service ?? ''));
+  return service !== undefined && meetsCondition(assessService(view, service, now), 'healthy');
+}
+
+function concludeFailure(
+  view: View,
+  clone: Clone,
+  stack: StoredStack,
+  { Service, Message }: DeploymentFailure,
+  now: Instant,
+): Transaction | undefined {
+  const stage = stageOf(clone);
+  const culprit = stage.Services.find((service) => nameOfService(service) === Service);
+  const { FailureLog } = stack.Deployment;
+  const result: CloneResult | undefined = culprit && {
+    Service: culprit.Origin,
+    Kind: culprit.IsJob ? 'job' : 'service',
+    Stage: stage.Kind,
+    Failure: Message,
+    Output: FailureLog?.State === 'read' ? FailureLog.Lines : [],
+  };
+  const message = result === undefined ? Message : describeFailure(result);
+  const failed = withResults(clone, [...completedJobs(view, clone, stack), ...(result ? [result] : [])]);
+  if (clone.Spec.Purpose !== 'rehearsal') return cloneEnd(failed, 'failed', message, now);
+
+  switch (stage.Kind) {
+    case 'data':
+    case 'dumps':
+      return cloneEnd(failed, 'inconclusive', `the running release does not start in a clone: ${message}`, now);
+    case 'release': {
+      if (result === undefined) return cloneEnd(failed, 'inconclusive', message, now);
+      const control = planOf(clone).Stages.find(({ Kind }) => Kind === 'control');
+      const hasPredecessor = control?.Services.some(({ Origin, IsJob }) => IsJob && Origin === result.Service);
+      if (!hasPredecessor) return cloneEnd(failed, 'failed', message, now);
+      // The results are stored now, because the automatic rollback removes the tasks that they come from.
+      return nextStage(failed);
+    }
+    case 'control': {
+      const first = failureOfRelease(clone);
+      if (result === undefined || !isSameFailure(first, result))
+        return cloneEnd(clone, 'failed', describeFailure(first), now);
+      const reason = `the running version of ${first.Service} fails in the same way in a clone, which reaches nothing outside`;
+      return cloneEnd(clone, 'inconclusive', reason, now);
+    }
+    default:
+      return unreachable(stage.Kind);
+  }
+}
+
+function failureOfRelease({ ID, Status }: Clone): CloneResult {
+  const failure = Status.Results.findLast(({ Failure }) => Failure !== undefined);
+  assert(failure !== undefined, 'a control stage follows a failure', { id: ID });
+  return failure;
+}
+
+/**
+ * Reports whether two runs have failed for one reason. It is not enough that the running version fails too, because many
+ * migrations cannot run twice. A pipeline with `--yes` would then deploy a release that is known to fail.
+ */
+export function isSameFailure(a: CloneResult, b: CloneResult): boolean {
+  const traceOf = ({ Service, Failure = '', Output }: CloneResult) => [
+    Service,
+    ...[Failure, ...Output].map((line) => line.replaceAll(IDS_AND_NUMBERS, '')),
+  ];
+  return equalCanonical(traceOf(a), traceOf(b));
+}
+
+/** Returns how long the jobs of a release have run, without the time for their images. */
+function completedJobs(view: View, clone: Clone, { Deployment }: StoredStack): CloneResult[] {
+  const { Kind: Stage, Services } = stageOf(clone);
+  return Services.flatMap((service) => {
+    const progress = Deployment.Services.find(({ Name }) => Name === nameOfService(service));
+    if (!service.IsJob || Stage !== 'release' || progress?.State !== 'done') return [];
+    const tasks = view.byName('service', progress.Name).flatMap(({ ID }) => [...view.tasksOfService(ID)]);
+    const times = tasks.flatMap(({ Internal: { AppliedAt, RanSince = AppliedAt } }) => [RanSince, AppliedAt]);
+    const DurationMs = Math.max(...times) - Math.min(...times);
+    return { Service: service.Origin, Kind: 'job', Stage, ...(times.length > 0 && { DurationMs }), Output: [] };
+  });
+}
