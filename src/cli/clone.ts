@@ -83,12 +83,3 @@ export class CloneSession implements AsyncDisposable {
     await callApi(this.#daemon, request, { timeoutMs: REQUEST_TIMEOUT_MS }).catch(() => undefined);
   }
 }
-
-/** Returns a line for each snapshot from which a clone has its data, and its notes. */
-export function describeCloneData({ Snapshots, Notes }: CloneInfo): string[] {
-  const sources = Snapshots.map(({ Name, Kind, IsBackup, Description }) => {
-    const origin = Kind === 'dump' ? 'the dump in ' : '';
-    return `  ${Name}: ${origin}${Description}${IsBackup ? ', from the backup repository' : ''}`;
-  });
-  return [...sources, ...Notes];
-}

@@ -1,9 +1,9 @@
 import { type Command, Option } from 'commander';
 import { RucheError } from '../base/index.ts';
 import { callApi, type DaemonAddress, fetchApi, responseError, upgradeApi } from '../client/index.ts';
-import { describeCloneResults, v1 } from '../contract/index.ts';
+import { describeCloneData, describeCloneResults, v1 } from '../contract/index.ts';
 import { connectStandardStreams, printFailureHint } from './attach.ts';
-import { CLONE_START_OPTIONS, CloneSession, describeCloneData } from './clone.ts';
+import { CLONE_START_OPTIONS, CloneSession } from './clone.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from './connection.ts';
 import { cliError } from './errors.ts';
 import { BROKEN_PIPE_STATUS } from './exit-status.ts';

@@ -123,7 +123,7 @@ export { type QueryOf, type V1Request, v1 } from './request.ts';
 export type { RotationResult } from './rotation.ts';
 export type { RunRequestBody, RunStatus } from './runs.ts';
 export { backupsOf, findStackData, localSnapshotsOf, recordsOf, type StackData } from './snapshot-owners.ts';
-export { type PlanQuery, type StackChange, stackChangeRequest } from './stack-change.ts';
+export { type PlanQuery, type StackChange, stackChangeRequest, withoutRehearsal } from './stack-change.ts';
 export type { OperationStatus } from './stack-operations.ts';
 export {
   type DeployedCheckout,
@@ -159,7 +159,7 @@ export {
   volumeTransfer,
 } from './volumes.ts';
 export type { WarningDetail } from './warnings.ts';
-export { describeCloneResults, describeDrilledBackup } from './wording/clones.ts';
+export { describeCloneData, describeCloneResults, describeDrilledBackup, describeOutcome } from './wording/clones.ts';
 export { describeCircumstances, describeIncomplete, describeLog } from './wording/history.ts';
 export { LOG_FAILURE_ATTRIBUTE } from './wording/logs.ts';
 export { describeDataLoss, describeStandby, formatCopyAge } from './wording/protection.ts';

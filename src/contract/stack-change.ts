@@ -22,3 +22,10 @@ export function stackChangeRequest(
     return v1('POST /stacks/{name}/deploy', { name, query: { ...query, 'enable-ingress': enablesIngress }, body });
   return v1('POST /stacks/{name}/rollback', { name, query, body });
 }
+
+/** A manager refuses a release that still asks for its rehearsal. */
+export function withoutRehearsal(change: StackChange): StackChange {
+  if (change.action !== 'deploy') return change;
+  const { Rehearse: _done, ...body } = change.body;
+  return { ...change, body };
+}

@@ -1,27 +1,54 @@
 import { useMutation } from '@tanstack/react-query';
+import { useState } from 'react';
 import { useLocation } from 'wouter';
+import type { CloneInfo } from '../../src/contract/index.ts';
 import { planObstacle, planRisks } from '../../src/contract/wording/stacks.ts';
+import { send, v1 } from '../data/api.ts';
 import type { Proposal } from '../data/compose.ts';
 import { applyPlan, hasWork, stackHref } from '../data/stacks.ts';
 import { useOnce } from './action.tsx';
 import { Failure } from './basics.tsx';
+import { CancelClone, CloneProgress, useClone } from './clones.tsx';
 import { Icon } from './icon.tsx';
 import { Notices, PlanDetails } from './plan.tsx';
+
+/** The result has no clone if there is nothing to rehearse. */
+async function rehearse({ change, plan }: Proposal, Rehearse: 'always' | 'risky'): Promise<{ Clone?: CloneInfo }> {
+  if (change.action !== 'deploy') return {};
+  const { name, body } = change;
+  return await send(
+    v1('POST /stacks/{name}/rehearse', { name, query: { plan: plan.Fingerprint }, body: { ...body, Rehearse } }),
+  );
+}
 
 /** Shows the plan of a deployment, and the button that starts exactly that plan and then follows it. */
 export function Review({ proposal, onStarted }: { proposal: Proposal; onStarted?: (() => void) | undefined }) {
   const { change, plan, notes, warnings } = proposal;
   const [, navigate] = useLocation();
-  const { mutate, error, isPending } = useMutation({
-    mutationFn: () => applyPlan(change, plan),
-    onSuccess: () => {
+  const [started, setStarted] = useState<CloneInfo>();
+  const clone = useClone(started);
+  const rehearsal = useMutation({
+    mutationFn: () => rehearse(proposal, 'always'),
+    onSuccess: ({ Clone }) => setStarted(Clone),
+    gcTime: 0,
+  });
+  const deployment = useMutation({
+    mutationFn: async () => {
+      // If the file asks for a rehearsal, the first click starts that.
+      const needsRehearsal = clone === undefined && change.action === 'deploy' && change.body.Rehearse !== undefined;
+      const { Clone } = needsRehearsal ? await rehearse(proposal, 'risky') : {};
+      if (Clone !== undefined) return setStarted(Clone);
+      await applyPlan(change, plan);
       onStarted?.();
       navigate(`${stackHref(plan.Stack)}/deployments`);
     },
     gcTime: 0,
   });
-  const start = useOnce(mutate);
-  const risks = planRisks(plan);
+  const [startRehearsal, start] = [useOnce(rehearsal.mutate), useOnce(deployment.mutate)];
+  const isPending = rehearsal.isPending || deployment.isPending || (clone !== undefined && clone.EndedAt === undefined);
+  const isDisabled = isPending || planObstacle(plan) !== undefined;
+  const hasNotPassed = clone?.EndedAt !== undefined && clone.State !== 'passed';
+  const risks = [...planRisks(plan), ...(hasNotPassed ? ['has not passed its rehearsal'] : [])];
   return (
     <>
       <PlanDetails plan={plan} />
@@ -36,19 +63,29 @@ export function Review({ proposal, onStarted }: { proposal: Proposal; onStarted?
           </ul>
         </details>
       )}
-      <Failure error={error} />
+      {clone && <CloneProgress clone={clone} />}
+      {rehearsal.isSuccess && !clone && <p>The release starts no task, so there is nothing to rehearse.</p>}
+      <Failure error={deployment.error ?? rehearsal.error} />
       {hasWork(plan) && (
         <div className="row spread">
           <strong>{risks.length > 0 && `This plan ${risks.join(' and ')}.`}</strong>
-          <button
-            type="button"
-            className={risks.length > 0 ? 'danger' : 'primary'}
-            disabled={isPending || planObstacle(plan) !== undefined}
-            onClick={start}
-          >
-            {isPending && <Icon name="busy" />}
-            {plan.Unchanged ? 'Update the labels' : `Deploy revision ${plan.Revision}`}
-          </button>
+          <span className="row">
+            {clone && <CancelClone clone={clone} />}
+            {!plan.Unchanged && plan.Revision > 1 && (
+              <button type="button" disabled={isDisabled} onClick={startRehearsal}>
+                Rehearse
+              </button>
+            )}
+            <button
+              type="button"
+              className={risks.length > 0 ? 'danger' : 'primary'}
+              disabled={isDisabled}
+              onClick={start}
+            >
+              {isPending && <Icon name="busy" />}
+              {plan.Unchanged ? 'Update the labels' : `Deploy revision ${plan.Revision}`}
+            </button>
+          </span>
         </div>
       )}
     </>

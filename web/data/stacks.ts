@@ -1,4 +1,4 @@
-import { type StackChange, stackChangeRequest } from '../../src/contract/stack-change.ts';
+import { type StackChange, stackChangeRequest, withoutRehearsal } from '../../src/contract/stack-change.ts';
 import { describeRevisionState } from '../../src/contract/wording/stacks.ts';
 import { queries, send, useApi, v1 } from './api.ts';
 import { sentence } from './format.ts';
@@ -36,7 +36,7 @@ export function fetchPlan(change: StackChange, showsValues: boolean): Promise<Pl
 
 /** Starts exactly the given plan. The manager refuses it if the stack has changed or a tag has moved since. */
 export async function applyPlan(change: StackChange, { Fingerprint }: Plan): Promise<void> {
-  await send(stackChangeRequest(change, { plan: Fingerprint }));
+  await send(stackChangeRequest(withoutRehearsal(change), { plan: Fingerprint }));
   // The next page must not show the result of the previous deployment as if it were this one's.
   await queries.invalidateQueries({ queryKey: [STACKS.path], refetchType: 'all' });
 }

@@ -2,6 +2,7 @@ import { Link } from 'wouter';
 import { COMMAND, commandLine } from '../../src/model/commands/names.ts';
 import { parentStackOf } from '../../src/model/stack/preview-name.ts';
 import { Ago, Badge, Blank, Card, Loading, NotFound, Page, Table, Tabs } from '../components/basics.tsx';
+import { DrillStack, StackClones } from '../components/clones.tsx';
 import { Deployments } from '../components/deployments.tsx';
 import { Timeline } from '../components/history.tsx';
 import { Icon } from '../components/icon.tsx';
@@ -85,6 +86,7 @@ export function StackPage({ name, tab }: { name: string; tab: string | undefined
           <>
             <UndoActions stack={stack} latest={latest} />
             {services.length > 0 && <RestartStack name={stack} services={services} />}
+            {services.length > 0 && <DrillStack name={stack} />}
             {services.length === 0 && <BringBackStack name={stack} />}
             <RemoveStack name={stack} />
             <Link className="button" href={`/deploy?name=${encodeURIComponent(stack)}`}>
@@ -104,6 +106,7 @@ export function StackPage({ name, tab }: { name: string; tab: string | undefined
               <StackOperations stack={stack} />
               <ServiceTable services={services} />
               <DataCard includes={({ Stack }) => Stack === stack} />
+              <StackClones stack={stack} />
               <Traffic subject={{ stack }} services={services} />
             </>
           ),

@@ -1,8 +1,15 @@
 /** Tries a release on a clone before it is deployed. */
-import { formatMs } from '../../base/index.ts';
 import { type DaemonAddress, fetchApi } from '../../client/index.ts';
-import { type CloneInfo, describeCloneResults, type Plan, type StackChange, v1 } from '../../contract/index.ts';
-import { CLONE_START_OPTIONS, CloneSession, describeCloneData } from '../clone.ts';
+import {
+  type CloneInfo,
+  describeCloneData,
+  describeCloneResults,
+  describeOutcome,
+  type Plan,
+  type StackChange,
+  v1,
+} from '../../contract/index.ts';
+import { CLONE_START_OPTIONS, CloneSession } from '../clone.ts';
 import { cliError } from '../errors.ts';
 import { printable } from '../output.ts';
 import { confirm } from '../prompt.ts';
@@ -26,29 +33,14 @@ export async function rehearse(
   if (started.EndedAt === undefined)
     print('Rehearsing on a sealed copy of the data:', ...describeCloneData(started).map(printable));
   const clone = await session.follow();
-  print(...[...describeCloneResults(clone), ...describeOutcome(clone)].map(printable));
+  print(...[...describeCloneResults(clone), describeOutcome(clone)].map(printable));
+  if (clone.State === 'failed')
+    print(`${name} is unchanged. A clone reaches nothing outside; if that is the cause, deploy with --no-rehearse.`);
   return clone;
-}
-
-function describeOutcome({ State, Message, DurationMs = 0, Stack }: CloneInfo): string[] {
-  if (State === 'passed') return [`The rehearsal passed in ${formatMs(DurationMs)}.`];
-  if (State === 'inconclusive') return [`The release is not rehearsed: ${Message}.`];
-  if (State === 'canceled') return [`The rehearsal has ended early, because ${Message}. ${Stack} is unchanged.`];
-  return [
-    `The rehearsal failed: ${Message}.`,
-    `${Stack} is unchanged. A clone reaches nothing outside; if that is the cause, deploy with --no-rehearse.`,
-  ];
 }
 
 /** Asks whether to deploy a release that could not be rehearsed. */
 export async function confirmUnrehearsed(): Promise<void> {
   if (!process.stdin.isTTY) throw cliError('stack-plan-unconfirmed', { risks: 'is not rehearsed' });
   await confirm('Deploy it without a rehearsal?');
-}
-
-/** A manager refuses a release that still asks for its rehearsal. */
-export function withoutRehearsal(change: StackChange): StackChange {
-  if (change.action !== 'deploy') return change;
-  const { Rehearse: _done, ...body } = change.body;
-  return { ...change, body };
 }

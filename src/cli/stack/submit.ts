@@ -12,6 +12,7 @@ import {
   type StackChange,
   stackChangeRequest,
   type VolumeOperationInfo,
+  withoutRehearsal,
 } from '../../contract/index.ts';
 import { describeVolumes } from '../../model/index.ts';
 import type { ConnectionOptions } from '../connection.ts';
@@ -24,7 +25,7 @@ import { commandDurationMs, confirm } from '../prompt.ts';
 import { formatPlan, type LocalNotes } from './format-plan.ts';
 import { enablesIngress } from './ingress-offer.ts';
 import { deploymentReader, followVolumeSteps } from './operation.ts';
-import { confirmUnrehearsed, rehearse, withoutRehearsal } from './rehearse.ts';
+import { confirmUnrehearsed, rehearse } from './rehearse.ts';
 import { reportResult, reportUndoneJobs, screenOf, watchDeployment } from './wait.ts';
 
 /** A manager waits up to 45 seconds for registries, and up to 10 each for its forecast and for the nodes. */

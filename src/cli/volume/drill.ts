@@ -2,9 +2,16 @@
 import { type Command, Option } from 'commander';
 import { formatMs } from '../../base/index.ts';
 import { callApi, type DaemonAddress, fetchApi, responseError } from '../../client/index.ts';
-import { type CloneInfo, describeCloneResults, describeDrilledBackup, v1 } from '../../contract/index.ts';
+import {
+  type CloneInfo,
+  describeCloneData,
+  describeCloneResults,
+  describeDrilledBackup,
+  describeOutcome,
+  v1,
+} from '../../contract/index.ts';
 import { commandOf } from '../../model/index.ts';
-import { CloneSession, describeCloneData } from '../clone.ts';
+import { CloneSession } from '../clone.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from '../connection.ts';
 import { formatUtcTime, printable, printPlain, printResult, printTable } from '../output.ts';
 import { requireStack } from '../project.ts';
@@ -43,11 +50,6 @@ async function drill(stack: string | undefined, flags: DrillFlags): Promise<void
   const lines = [...data, ...describeCloneResults(clone), describeOutcome(clone)];
   printResult(flags, clone, ...lines.map(printable));
   if (clone.State !== 'passed') process.exitCode = 1;
-}
-
-function describeOutcome({ Stack, State, Message, DurationMs = 0 }: CloneInfo): string {
-  if (State === 'passed') return `The drill of ${Stack} passed in ${formatMs(DurationMs)}.`;
-  return `The drill of ${Stack} ${State === 'failed' ? 'failed' : 'has no result'}: ${Message}.`;
 }
 
 async function cancelDrill(daemon: DaemonAddress, stack: string): Promise<void> {

@@ -24,3 +24,22 @@ export function describeDrilledBackup({
   if (oldest === undefined) return 'no backup';
   return `the backup of ${formatTimestamp(oldest)} (${Snapshots.map(({ ID }) => ID.slice(0, 8)).join(', ')})`;
 }
+
+/** Returns a line for each snapshot from which a clone has its data, and its notes. */
+export function describeCloneData({ Snapshots, Notes }: CloneInfo): string[] {
+  const sources = Snapshots.map(({ Name, Kind, IsBackup, Description }) => {
+    const origin = Kind === 'dump' ? 'the dump in ' : '';
+    return `  ${Name}: ${origin}${Description}${IsBackup ? ', from the backup repository' : ''}`;
+  });
+  return [...sources, ...Notes];
+}
+
+/** Returns the verdict of a rehearsal or a drill that has ended. */
+export function describeOutcome({ Purpose, Stack, State, Message, DurationMs = 0 }: CloneInfo): string {
+  const subject = Purpose === 'drill' ? `The drill of ${Stack}` : 'The rehearsal';
+  if (State === 'passed') return `${subject} passed in ${formatMs(DurationMs)}.`;
+  if (State === 'failed') return `${subject} failed: ${Message}.`;
+  if (Purpose === 'drill') return `${subject} has no result: ${Message}.`;
+  if (State === 'inconclusive') return `The release is not rehearsed: ${Message}.`;
+  return `${subject} has ended early, because ${Message}. ${Stack} is unchanged.`;
+}

@@ -12,6 +12,7 @@ import { commandsOn, requiresBtrfs } from '../../support/backups.ts';
 import { launchBrowser, load } from '../../support/browser.ts';
 import { succeed } from '../../support/command.ts';
 import { LabSwarm } from '../../support/lab-swarm.ts';
+import { createFastRepository } from '../../support/restic-repository.ts';
 import { TEST_TIMEOUT_MS } from '../../support/timing.ts';
 
 const WAIT_MS = 90_000;
@@ -323,6 +324,44 @@ describe('the ordinary day', { ...requiresBtrfs, timeout: TEST_TIMEOUT_MS }, () 
     await confirmRestore('shop_rows');
     expect((await shopRecords()).map(({ Hostname }) => Hostname)).toEqual([target, target]);
     expect(await rows()).toEqual(['new', 'new']);
+  });
+
+  test('a release whose file asks for it is rehearsed first, and a drill tests the backup', async () => {
+    const withJob = (command: string) =>
+      SHOP.replace('snapshots: 24h', 'snapshots: 24h, rehearse: true').replace(
+        'services:',
+        `services:\n  migrate: {image: busybox, pull_policy: never, command: [sh, -c, '${command}'], deploy: {mode: replicated-job, restart_policy: {condition: none}}}`,
+      );
+    await open('/deploy?name=shop');
+    const editor = page.getByLabel('Compose file');
+    await expect.poll(() => editor.inputValue()).toContain('name: shop');
+    await editor.fill(withJob('echo no such column; exit 1'));
+    await button(page, 'Show the plan').click();
+    await button(page, /^Deploy revision/).click();
+    await see(page, 'The rehearsal failed');
+    await see(page.locator('pre'), /^The job shop_migrate failed.*\s+no such column/m);
+    await see(page, 'has not passed its rehearsal');
+    await checkView(page, 'rehearsal');
+    expect(await docker('service ls')).not.toContain('shop_migrate');
+
+    await editor.fill(withJob('true'));
+    await button(page, 'Show the plan').click();
+    await button(page, 'Rehearse').click();
+    await see(page, 'The rehearsal passed');
+    await button(page, /^Deploy revision/).click();
+    await see(page, /^Revision \d+ was deployed/);
+
+    await writeFile(join(root, 'password'), PASSWORD);
+    await createFastRepository(join(root, 'backups'), join(root, 'password'));
+    await ruche(`backup repository set ${root}/backups --password-file ${root}/password`);
+    for (const service of ['shop_db', 'shop_files']) await ruche(`backup now ${service}`);
+    await open('/stacks/shop');
+    await button(page, 'Drill the backup of shop').click();
+    await button(dialog(), 'Start the drill').click();
+    await see(dialog(), 'The drill of shop passed');
+    await button(dialog(), 'Done').click();
+    await page.getByRole('heading', { name: 'Latest drill' }).scrollIntoViewIfNeeded();
+    await checkView(page, 'drill');
   });
 
   test('the terminal follows quotes', async () => {
