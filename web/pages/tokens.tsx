@@ -136,7 +136,10 @@ function CreateToken({ owner }: { owner: UserInfo | undefined }) {
   const [isReadOnly, setReadOnly] = useState(false);
   const [typedPrivileges, setPrivileges] = useState<string>();
   const needed = useNeededPrivileges(stack);
-  const privileges = typedPrivileges ?? needed.join(', ');
+  const users = useApi(USERS, { enabled: owner === undefined }).data;
+  // An operator's token inherits the privileges of its owner, and can have no others.
+  const isOfAdmin = (owner ?? users?.find((user) => user.Name === User))?.Grants.some(({ Role }) => Role === 'admin');
+  const privileges = typedPrivileges ?? (isOfAdmin ? needed.join(', ') : '');
   const hasPrivileges = stack !== '' && !isReadOnly;
   const Allow = hasPrivileges ? privileges.split(',').flatMap((each) => each.trim() || []) : [];
   const limits = {

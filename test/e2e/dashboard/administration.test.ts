@@ -35,6 +35,12 @@ async function submit(on = admin): Promise<void> {
   await on.locator('dialog').waitFor({ state: 'detached' });
 }
 
+async function rotate(): Promise<void> {
+  await admin.locator('dialog [type=submit]').click();
+  await see('The rotation has succeeded.');
+  await button('Done').click();
+}
+
 async function logIn(password: string): Promise<void> {
   await field('Username', operator).fill('olga@example.com');
   await field('Password', operator).fill(password);
@@ -106,7 +112,7 @@ describe('the administration pages', { timeout: TEST_TIMEOUT_MS }, () => {
     await admin.locator('textarea').fill('sécond');
     await see('ruche secret rotate shop_secret FILE');
     await expectAccessible(admin);
-    await submit();
+    await rotate();
     await visit('/services/shop_web/logs');
     await see('sécond');
     await visit('/secrets/shop_secret.v2');
@@ -130,7 +136,7 @@ describe('the administration pages', { timeout: TEST_TIMEOUT_MS }, () => {
       mimeType: 'text/plain',
       buffer: Buffer.from('uploaded'),
     });
-    await submit();
+    await rotate();
     await visit('/services/shop_web/logs');
     await see('sécond uploaded');
   });
