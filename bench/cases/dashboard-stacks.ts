@@ -27,7 +27,7 @@ export const bench: Bench = {
     const { link, origin } = cleanup.adopt(await startLabDashboard(lab.name), (it) => it.stop());
     const page = await cleanup.use(await launchBrowser()).newPage();
     await page.goto(link);
-    await page.getByRole('heading', { name: 'Overview' }).waitFor();
+    await page.getByRole('link', { name: 'Overview' }).waitFor();
     const cpuMs = async () => (await cluster.managerUsage())[0]?.cpuMs ?? Number.NaN;
     const running = async () => (await cluster.get<ClusterStatus>('/ruche/v1/status')).Services.RunningTasks;
 
