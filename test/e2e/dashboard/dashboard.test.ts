@@ -248,7 +248,9 @@ describe('the dashboard', { timeout: TEST_TIMEOUT_MS }, () => {
     await see('1 / 1');
     const first = await link('idle.1').getAttribute('href');
     await button('Restart idle').click();
-    await submit();
+    await page.locator('dialog [type=submit]').click();
+    await page.getByText('The restart has succeeded.').waitFor();
+    await page.getByRole('button', { name: 'Done' }).click();
     await see(/^Updated$/);
     expect(await link('idle.1').getAttribute('href')).not.toBe(first);
     await button('Roll back idle').click();
