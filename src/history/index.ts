@@ -10,7 +10,7 @@ export { excerptMethod, fetchExcerpt, type IndexRange } from './peers.ts';
 export { type Group, groupOfKind, groups, parseShareKey, type Share } from './shares.ts';
 export { lastIndexOf, mergeRecords, mostRecent } from './timeline.ts';
 export { NODE_SERIES, UsageArchive } from './usage/archive.ts';
-export { GROWTH_WINDOW_MS, predictFullDisk, volumeSeries } from './usage/growth.ts';
+export { diskSeries, GROWTH_WINDOW_MS, predictFullDisk, volumeSeries } from './usage/growth.ts';
 export { type TaskIdentity, UsageHistory } from './usage/history.ts';
 export {
   describeResponseTimes,

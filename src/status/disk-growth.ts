@@ -8,12 +8,12 @@ export function diskGrowthProblems(view: View): ClusterStatus['Warnings'] {
   return Array.from(view.list('node')).flatMap((node) => {
     const { DiskGrowth, DiskPressure } = node.Description?.Internal ?? {};
     if (node.Status.State !== 'ready' || DiskGrowth === undefined || DiskPressure !== undefined) return [];
-    const { HoursLeft, BytesPerDay } = DiskGrowth;
+    const { Path, HoursLeft, BytesPerDay } = DiskGrowth;
     const remaining = HoursLeft < 48 ? plural(HoursLeft, 'hour') : plural(Math.floor(HoursLeft / 24), 'day');
-    const fact = `the disk of ${nameOf('node', node)} gains ${formatBytes(BytesPerDay)} a day, and would be full in about ${remaining}`;
+    const forecast = `the disk of ${Path} on ${nameOf('node', node)} grows by ${formatBytes(BytesPerDay)} a day, and would be full in about ${remaining}`;
     return {
       Key: `disk-growth/${node.ID}`,
-      Message: `${fact}: delete data, move a service, or enlarge the disk`,
+      Message: `${forecast}: delete data, move a service, or enlarge the disk`,
       Remedies: [{ Kind: 'inspect-node', NodeID: node.ID }, { Kind: 'list-volumes' }],
     };
   });

@@ -9,7 +9,7 @@ const GB = 1e9;
 function historyOf(hours: number, usedAt: (hour: number) => number, totalAt = (_hour: number) => 100) {
   return Array.from({ length: hours }, (_, hour) => ({
     age: hours - 1 - hour,
-    values: [0, 0, 0, 0, usedAt(hour) * GB, totalAt(hour) * GB],
+    values: [usedAt(hour) * GB, totalAt(hour) * GB],
   }));
 }
 
@@ -38,6 +38,13 @@ test('finds a file that is added once a day', () => {
 test('forgets the growth of a disk that was enlarged', () => {
   const enlarged = (hour: number) => (hour < 94 ? 100 : 110);
   expect(predict(96, (hour) => 75 + hour / 5, enlarged)).toBeUndefined();
+});
+
+test('ignores an import of a few hours on each of the following days', () => {
+  for (let start = 0; start < 80; start++) {
+    const imported = (hour: number) => 20 + 10 * Math.min(4, Math.max(0, hour - start));
+    expect(predict(96, imported), `from hour ${start}`).toBeUndefined();
+  }
 });
 
 test.each([1, 2, 3, 4, 5])('ignores one jump of any size, and logs that are rotated daily (seed %i)', (seed) => {

@@ -156,6 +156,8 @@ export interface DiskPressure {
 }
 
 export interface DiskGrowth {
+  /** A directory on the disk. */
+  readonly Path: string;
   readonly HoursLeft: number;
   readonly BytesPerDay: number;
 }

@@ -58,6 +58,7 @@ export class MemberMonitors {
     this.growth = new GrowthMonitor({
       ...context,
       archive: this.#archive,
+      disks: () => this.diskReport?.usage ?? new Map(),
       volumes: context.node.volumes,
       mountedVolumes: () => (agent()?.runningContainers() ?? []).flatMap(volumesOf),
       onChange: () => agent()?.checkDescription(),

@@ -1,12 +1,7 @@
 import { type Clock, type Log, messageOf, sleep, wallTime, withTimeout } from '../../base/index.ts';
-import {
-  GROWTH_WINDOW_MS,
-  NODE_SERIES,
-  predictFullDisk,
-  type UsageArchive,
-  volumeSeries,
-} from '../../history/index.ts';
+import { diskSeries, GROWTH_WINDOW_MS, predictFullDisk, type UsageArchive, volumeSeries } from '../../history/index.ts';
 import { type DiskGrowth, equalCanonical, USAGE_BUCKET_MS, USAGE_INTERVAL_MS } from '../../model/index.ts';
+import type { DiskUsage } from '../../os/index.ts';
 import type { VolumeEngine } from '../../volumes/index.ts';
 
 const MEASURE_TIMEOUT_MS = 10 * 60_000;
@@ -18,15 +13,17 @@ export interface GrowthMonitorOptions {
   readonly log: Pick<Log, 'warn'>;
   readonly archive: Pick<UsageArchive, 'add' | 'means'>;
   readonly volumes: Pick<VolumeEngine, 'usage'> | undefined;
+  /** Returns the latest measurement of each directory that has state, images or volumes. */
+  readonly disks: () => ReadonlyMap<string, DiskUsage>;
   /** Returns the names of the volumes that running tasks mount. */
   readonly mountedVolumes: () => readonly string[];
   /** Called when `diskGrowth` has changed. */
   readonly onChange: () => void;
 }
 
-/** Records the sizes of a node's volumes in its archive, and predicts from that archive when its disk will be full. */
+/** Records the sizes of a node's disks and volumes in its archive, and predicts from that archive when a disk will be full. */
 export class GrowthMonitor {
-  /** Set while the disk would be full within about a week. */
+  /** The disk that would be full first, if that is within about a week. */
   diskGrowth: DiskGrowth | undefined;
   /** The latest measurement in bytes, by the name of the volume. */
   volumeSizes: ReadonlyMap<string, number> = new Map();
@@ -73,11 +70,23 @@ export class GrowthMonitor {
   }
 
   async #predict(): Promise<void> {
-    const { clock, archive, onChange } = this.#options;
-    const origin = Math.floor(wallTime(clock) / USAGE_BUCKET_MS) * USAGE_BUCKET_MS;
+    const { clock, archive, disks, onChange } = this.#options;
+    const usage = [...disks()];
+    const samples = usage.map(
+      ([path, { totalBytes, freeBytes }]) => [diskSeries(path), [totalBytes - freeBytes, totalBytes]] as const,
+    );
+    archive.add(wallTime(clock), new Map(samples));
+
+    // The archive rounds the time of a sample, so the newest one can be in the next bucket.
+    const origin = Math.floor((wallTime(clock) + USAGE_INTERVAL_MS / 2) / USAGE_BUCKET_MS) * USAGE_BUCKET_MS;
     const query = { kind: 'node', id: '', origin, maxAge: GROWTH_WINDOW_MS / USAGE_BUCKET_MS - 1 } as const;
-    const points = await archive.means(NODE_SERIES, query, USAGE_BUCKET_MS, 0);
-    const growth = predictFullDisk(points, USAGE_BUCKET_MS, this.diskGrowth !== undefined);
+    let growth: DiskGrowth | undefined;
+    for (const [Path] of usage) {
+      const points = await archive.means(diskSeries(Path), query, USAGE_BUCKET_MS, 0);
+      const predicted = predictFullDisk(points, USAGE_BUCKET_MS, this.diskGrowth?.Path === Path);
+      if (predicted && (growth === undefined || predicted.HoursLeft < growth.HoursLeft))
+        growth = { Path, ...predicted };
+    }
     if (equalCanonical(growth ?? {}, this.diskGrowth ?? {})) return;
     this.diskGrowth = growth;
     onChange();

@@ -268,7 +268,7 @@ const nodeInternal = typed<NonNullable<NodeDescription['Internal']>>(
         { Path: displayLine, Resource: oneOf('space', 'inodes') },
         { Users: list(diskUser, MAX_DISK_USERS) },
       ),
-      DiskGrowth: object({ HoursLeft: count, BytesPerDay: count }),
+      DiskGrowth: object({ Path: displayLine, HoursLeft: count, BytesPerDay: count }),
       Conditions: list(object({ Type: oneOf(...conditionTypes), Message: conditionMessage }), conditionTypes.length),
       UnreachablePeers: object({ Nodes: list(nodeId, MAX_UNREACHABLE_PEERS), ReachesNone: bool }),
       Proxy: proxyReport,
