@@ -34,8 +34,9 @@ export function Review({ proposal, onStarted }: { proposal: Proposal; onStarted?
   });
   const deployment = useMutation({
     mutationFn: async () => {
-      // If the file asks for a rehearsal, the first click starts that.
-      const needsRehearsal = clone === undefined && change.action === 'deploy' && change.body.Rehearse !== undefined;
+      // If the file requires a rehearsal, a click starts one until it has passed, or has turned out to be impossible.
+      const isRehearsed = clone?.State === 'passed' || clone?.State === 'inconclusive';
+      const needsRehearsal = !isRehearsed && change.action === 'deploy' && change.body.Rehearse !== undefined;
       const { Clone } = needsRehearsal ? await rehearse(proposal, 'risky') : {};
       if (Clone !== undefined) return setStarted(Clone);
       await applyPlan(change, plan);

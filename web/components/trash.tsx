@@ -2,6 +2,7 @@ import { lastStatesOf } from '../../src/contract/wording/volumes.ts';
 import { commandOf } from '../../src/model/commands/render.ts';
 import { describeCopyOrigin, isSetAside } from '../../src/model/wording/index.ts';
 import { useApi, v1 } from '../data/api.ts';
+import { useCluster } from '../data/cluster.ts';
 import { count, dateTime } from '../data/format.ts';
 import { denial } from '../data/session.ts';
 import type { BackupSnapshot } from '../data/types.ts';
@@ -11,7 +12,7 @@ import { Ago, Card, Command, Notice, Table } from './basics.tsx';
 import { Restore, RestoreSnapshots } from './data-actions.tsx';
 import { RestoreRemovedStack } from './operations.tsx';
 
-/** Each reading asks all nodes. */
+/** Each request queries all nodes. */
 const REFRESH_MS = 30_000;
 
 function describeContents(copy: BackupSnapshot): string {
@@ -30,11 +31,14 @@ function siblingsOf(copy: BackupSnapshot, all: readonly BackupSnapshot[]): Backu
 /** Shows the removed and replaced data that the user can restore. It shows nothing if there is none. */
 export function Trash() {
   const { data } = useApi(LOCAL_SNAPSHOTS, { everyMs: REFRESH_MS });
-  const stacks = useApi(v1('GET /trashed-stacks'), { everyMs: REFRESH_MS }).data ?? [];
+  const removals = useApi(v1('GET /trashed-stacks'), { everyMs: REFRESH_MS }).data ?? [];
+  const running = useCluster().stacks;
+  // A removal that has left the volumes has nothing to bring back once its stack runs again.
+  const stacks = removals.filter(({ Name, Volumes }) => Volumes.length > 0 || !running.includes(Name));
   const records = useApi(RECORDS, { everyMs: REFRESH_MS }).data ?? [];
   const replaced = replacedStatesOf(records, data?.Snapshots ?? []);
   const copies = lastStatesOf(data?.Snapshots ?? []).toReversed();
-  if (copies.length + replaced.length === 0) return null;
+  if (stacks.length + copies.length + replaced.length === 0) return null;
   const stackNames = new Set(stacks.filter(({ Volumes }) => Volumes.length > 0).map(({ Name }) => Name));
   return (
     <Card title="Trash">
@@ -43,15 +47,13 @@ export function Trash() {
           The trash of these nodes is not shown: {data.Missing.map(({ Hostname }) => Hostname).join(', ')}.
         </Notice>
       )}
-      {stacks.some(({ Volumes }) => Volumes.length > 0) && (
+      {stacks.length > 0 && (
         <Table
-          rows={stacks
-            .filter(({ Volumes }) => Volumes.length > 0)
-            .map((stack) => ({ ID: `${stack.Name}/${stack.RemovedAt}`, ...stack }))}
+          rows={stacks.map((stack) => ({ ID: `${stack.Name}/${stack.RemovedAt}`, ...stack }))}
           empty="No stack has been removed."
           columns={{
             'Removed stack': ({ Name }) => Name,
-            Volumes: ({ Volumes }) => Volumes.join(', '),
+            Volumes: ({ Volumes }) => Volumes.join(', ') || '–',
             Removed: ({ RemovedAt }) => <Ago time={RemovedAt} />,
             Actions: ({ Name, RemovedAt }) => (
               <Action
@@ -68,7 +70,7 @@ export function Trash() {
         />
       )}
       {replaced.length > 0 && <ReplacedData states={replaced} />}
-      <details open={stackNames.size + replaced.length === 0}>
+      <details open={stacks.length + replaced.length === 0}>
         <summary>{count(copies.length, 'single volume')}, with the copies on standbys</summary>
         <Table
           // A standby's copy has the ID of its original.
