@@ -6,18 +6,21 @@ import { commandsOn } from '../../test/support/backups.ts';
 import { run } from '../../test/support/command.ts';
 import { importOfficialPostgres } from '../../test/support/database-images.ts';
 import { LabSwarm } from '../../test/support/lab-swarm.ts';
+import { withShortMonitor } from '../../test/support/short-waits.ts';
 import type { Bench } from '../runner/bench.ts';
 import { summarize } from '../runner/statistics.ts';
 
 const PORT = 15432;
 /** The scale of pgbench. Each unit is about 15 MB. */
-const SCALES = [1, 50];
+const SCALES = [1, 20];
 
-const server = (major: number, volume: string) => ({
-  image: `postgres:${major}`,
-  environment: { POSTGRES_HOST_AUTH_METHOD: 'trust', POSTGRES_PASSWORD: 'unused' },
-  volumes: [`${volume}:/var/lib/postgresql${major < 18 ? '/data' : ''}`],
-});
+// The monitor period starts after the pause.
+const server = (major: number, volume: string) =>
+  withShortMonitor({
+    image: `postgres:${major}`,
+    environment: { POSTGRES_HOST_AUTH_METHOD: 'trust', POSTGRES_PASSWORD: 'unused' },
+    volumes: [`${volume}:/var/lib/postgresql${major < 18 ? '/data' : ''}`],
+  });
 
 /** Writes through the published port while `work` runs, and returns the longest time without an acknowledgment. */
 async function longestPauseMs(swarm: LabSwarm, work: Promise<unknown>): Promise<number> {

@@ -32,6 +32,7 @@ import {
   noNetwork,
   noProber,
   type Prober,
+  type StopStandIns,
   type TaskFiles,
 } from './dependencies.ts';
 import { agentError } from './errors.ts';
@@ -87,6 +88,7 @@ export interface AgentOptions {
   readonly extendDescription?: (engineDescription: NodeDescription) => Partial<NodeDescription>;
   readonly addDevices?: AddDevices;
   readonly checkVolume?: CheckVolume | undefined;
+  readonly stopStandIns?: StopStandIns | undefined;
   readonly projectMounts?: ProjectMounts | undefined;
   readonly anonymousVolumes?: AnonymousVolumes | undefined;
   readonly hostPathExists?: (path: string) => Promise<boolean>;
@@ -127,7 +129,7 @@ export interface Agent {
   longestStopGraceMs(): number;
   /** Gets the image of a task that the node will be assigned. */
   pullAhead(image: TaskImage, signal: AbortSignal): Promise<void>;
-  /** Starts a container like that of a task, which the agent then leaves alone. */
+  /** Starts a container like that of a task, which the agent does not manage. */
   startStandIn(request: StandInRequest, signal: AbortSignal): Promise<StandIn>;
   /** Streams the logs of a task's container. Logs remain available after the container exits, until it is removed. */
   logs(taskId: TaskId, options: ContainerLogOptions, signal: AbortSignal): AsyncIterable<ContainerLogBatch>;
@@ -235,7 +237,7 @@ class NodeAgent implements Agent {
       checkVolume: options.checkVolume,
       hostPathExists: options.hostPathExists,
     };
-    this.#runner = new StepRunner(this.#runnerOptions);
+    this.#runner = new StepRunner({ ...this.#runnerOptions, stopStandIns: options.stopStandIns });
     // If the engine does not respond, the result of the probe counts.
     const isPaused = (id: ContainerId) =>
       withTimeout(clock, { timeoutMs: PAUSE_CHECK_TIMEOUT_MS, what: 'inspecting the container' }, (signal) =>

@@ -270,6 +270,9 @@ export interface AgentStateStorage {
 /** Compares a volume on this node with the data that a task expects, and notes the ID of an `unmarked` one. It applies `StartsEmpty`. */
 export type CheckVolume = (expected: ExpectedVolume, signal: AbortSignal) => Promise<VolumeCheck>;
 
+/** Removes the stand-ins that have opened a volume or a host path. See `startStandIn`. */
+export type StopStandIns = (source: string) => Promise<void>;
+
 /** Runs a command in a container, yields its output, and returns its exit code. An abort need not end the process. */
 export type Exec = (
   id: ContainerId,

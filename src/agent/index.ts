@@ -31,6 +31,7 @@ export {
   type ProbeRequest,
   type ProbeResult,
   type Prober,
+  type StopStandIns,
   type TaskFile,
   type TaskFiles,
   type TaskNetwork,

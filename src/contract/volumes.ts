@@ -130,7 +130,9 @@ const backupRequestSchema = Type.Object(
   {
     CopiesFiles: Type.Optional(Type.Boolean({ description: 'true to ignore the label ruche.backup.command' })),
     WithDump: Type.Optional(
-      Type.Boolean({ description: 'true to act as if the service had the label ruche.backup.dump' }),
+      Type.Boolean({
+        description: 'true to save a dump, also without the label ruche.backup.dump or at zero replicas',
+      }),
     ),
     AcceptsSize: Type.Optional(
       Type.Boolean({ description: 'true to accept that the last backup was smaller than expected' }),

@@ -105,7 +105,6 @@ export {
   findArchivedMounts,
   findMissingBackups,
   findRepository,
-  hasStoppingClients,
   isLockAbandoned,
   type MaintenanceIo,
   type MaintenanceResult,
@@ -118,10 +117,10 @@ export {
   requireRepository,
   servicesToBackUp,
   stateBackupRequest,
+  stopStateOf,
   storedError,
   verificationUpdate,
   withDump,
-  writersSince,
 } from './data/backups/index.ts';
 export { type RepositoryAccess, repositoryAccess } from './data/backups/state.ts';
 export {
@@ -475,6 +474,7 @@ export {
   hasRejoinedWithoutTasks,
   hasVolumeHost,
   hostnameOfData,
+  hostnameOfSlot,
   implicitMounts,
   isDataUnreachable,
   isLeftBehind,

@@ -1296,6 +1296,7 @@ export {
   type ExpectedVolume,
   expectedVolumeOf,
   IMPLICIT_VOLUME_LABEL,
+  type LastDump,
   MAX_ADOPTED_GENERATION,
   nextGenerationOf,
   type VolumeCheck,

@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import type { AnonymousVolumes, CheckVolume, ProjectMounts } from '../agent/index.ts';
+import type { AnonymousVolumes, CheckVolume, ProjectMounts, StopStandIns } from '../agent/index.ts';
 import { apiError, type VolumesPort } from '../api/index.ts';
 import { Semaphore } from '../base/index.ts';
 import { repositoryAccess, type VolumeIo } from '../control/index.ts';
@@ -11,6 +11,7 @@ import {
   anonymousVolumeKeeper,
   BackupRunner,
   type Downloads,
+  dumpStopped,
   exportVolume,
   FetchedLayers,
   fetchForTask,
@@ -33,6 +34,7 @@ import {
   StandbyHost,
   StandbyMonitor,
   StandbyRunner,
+  StandInJobs,
   Subpaths,
   serveOperation,
   standbySteps,
@@ -61,6 +63,7 @@ const MAX_CONCURRENT_LISTINGS = 2;
 export interface NodeVolumes {
   readonly port: VolumesPort;
   readonly checkVolume: CheckVolume;
+  readonly stopStandIns: StopStandIns;
   readonly projectMounts: ProjectMounts;
   readonly anonymousVolumes: AnonymousVolumes;
   readonly leaderIo: VolumeIo;
@@ -126,17 +129,13 @@ export async function openNodeVolumes(
   const users = new TaskUsers(node.engine, node.volumes);
   const snapshots = new SnapshotHost({ engines, host, projects, clock, random });
   const standby = new StandbyHost({ pool, snapshots, host, clock, random, stateDirectory });
-  const upgrades = new UpgradeHost({
-    engines,
-    limits,
-    host,
-    clock,
+  const jobs = new StandInJobs({
+    engine: node.engine,
     random,
-    log,
-    logs: (...request) => node.engine.logs(...request),
-    listContainers: (...request) => node.engine.listContainers(...request),
     startStandIn: (...request) => requireSwarm().startStandIn(...request),
   });
+  const databases = { engines, limits, host, clock, log, jobs, logs: node.engine.logs.bind(node.engine) };
+  const upgrades = new UpgradeHost(databases);
   const taskOperations = { prepare: prepareTask, fetch: fetchForTask };
   const downloadsWith = (signal: AbortSignal): Downloads => ({
     locatePath,
@@ -144,7 +143,7 @@ export async function openNodeVolumes(
     fetchFiles: (files) => fetched.fetch(files, signal),
   });
   const beforeRequest = async (request: Parameters<RunOperation>[0], signal: AbortSignal) => {
-    if (request.operation === 'discard') await upgrades.cancel(request.operationId);
+    if (request.operation === 'discard') await jobs.cancel(request.operationId);
     if (request.operation === 'swap' && request.isConversion)
       for (const { volume, receipt } of request.volumes) await projects.noteCopy(volume, receipt, signal);
   };
@@ -152,6 +151,7 @@ export async function openNodeVolumes(
     if (isSnapshotRequest(request)) return yield* snapshots.run(request, input, signal);
     if (isStandbyRequest(request)) return yield* standby.run(request, input, signal);
     if (isUpgradeRequest(request)) return yield* upgrades.run(request, input, signal);
+    if (request.operation === 'dump-stopped') return yield* dumpStopped(databases, request.volumes, input, signal);
     // A Docker Engine does not report its limits.
     if (request.operation === 'ulimits') return node.engine.kind === 'embedded' ? await readFiniteCeilings() : [];
     if (request.operation === 'compare-files') return await projects.compare(request, input, signal);
@@ -195,10 +195,8 @@ export async function openNodeVolumes(
   const listings = new Semaphore(MAX_CONCURRENT_LISTINGS);
   return {
     copies: host.copies,
-    async checkVolume(binding, signal) {
-      await upgrades.fence(binding.Name);
-      return await host.checkForTask(binding, signal);
-    },
+    checkVolume: (binding, signal) => host.checkForTask(binding, signal),
+    stopStandIns: (source) => jobs.fence(source),
     projectMounts: new TaskMounts({ engine: engines.volumes, volumes: projects, subpaths, users, log }),
     anonymousVolumes: anonymousVolumeKeeper(engines, host.copies, log),
     port: {

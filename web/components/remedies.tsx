@@ -98,6 +98,7 @@ function RemedyButton({ remedy, stack, isBest }: { remedy: Remedy; stack: string
     case 'run-job':
       return serviceAction('Run', remedy.Service);
     case 'scale-to-one':
+    case 'scale-to-zero':
       return serviceAction('Scale', remedy.Service);
     case 'activate-node': {
       const node = nodeById.get(remedy.NodeID);

@@ -1,6 +1,6 @@
 /**
  * Starts a container exactly as that of a task, with its secrets, configs and project files, although no such task is
- * assigned. The upgrade of a database uses two of them. See docs/design/databases.md.
+ * assigned. Upgrades and dumps of databases use it. See docs/design/databases.md.
  */
 import { assert } from '../../base/index.ts';
 import {
@@ -54,7 +54,7 @@ export async function startStandIn(
     Status: { State: 'assigned', Timestamp: zeroTimestamp, Message: '' },
   };
   let container: ContainerInfo | undefined;
-  // The steps have their own deadlines. An abort in the middle of one could leave a container that nobody knows.
+  // The steps have their own deadlines. An abort in the middle of one could leak a container.
   const never = new AbortController().signal;
   const run = async (step: 'create' | 'start' | 'stop') => {
     container = (await runner.run(step, { task, template, container, isToBeRemoved: false }, never)) ?? container;

@@ -1,4 +1,4 @@
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { AgentWorld, complete, task, template, worldWith } from '../../../test/support/agent/world.ts';
 import { type ContainerInspect, engineError } from '../../engine/index.ts';
 import type { TaskId } from '../../model/index.ts';
@@ -57,6 +57,21 @@ test('cancels a stuck preparation and releases its namespace when the task is re
   world.manager.assign(complete(2, [task('a', 'remove')]));
   await world.advance(1_000);
   expect([...namespaces]).toEqual([]);
+  await world.agent.stop();
+});
+
+test('creates no container while a stand-in has its volume, even if the task does not require that data', async () => {
+  const stopped = Promise.withResolvers<void>();
+  const stopStandIns = vi.fn(() => stopped.promise);
+  const world = new AgentWorld({ agent: { stopStandIns } });
+  const Mounts = [{ Type: 'volume', Source: 'data', Target: '/data' }] as const;
+  world.manager.assign(complete(1, [task('a')], [template({ Mounts })]));
+  await world.start();
+  await world.advance(1_000);
+  expect([world.manager.stateOf('a'), stopStandIns.mock.calls]).toEqual(['preparing', [['data']]]);
+  stopped.resolve();
+  await world.advance(1_000);
+  expect(world.manager.stateOf('a')).toBe('running');
   await world.agent.stop();
 });
 

@@ -3,6 +3,7 @@ import type { ContainerCreate, ContainerInspect, Engine } from '../../engine/ind
 import {
   type ContainerId,
   cdiDeviceNames,
+  dataNameOf,
   describeVolumeProblem,
   downloadPinOf,
   type ExpectedVolume,
@@ -54,6 +55,7 @@ import type {
   CheckVolume,
   ContainerWithDevices,
   HostPortBinding,
+  StopStandIns,
   TaskNetwork,
   TaskSandbox,
 } from '../dependencies.ts';
@@ -102,6 +104,8 @@ export interface StepRunnerOptions extends PrepareFilesOptions {
   readonly addDevices?: AddDevices | undefined;
   /** Undefined if the node has no volumes. */
   readonly checkVolume?: CheckVolume | undefined;
+  /** Undefined in the runner of a stand-in. */
+  readonly stopStandIns?: StopStandIns | undefined;
   readonly defaultPidsLimit?: number | undefined;
   readonly projectMounts?: ProjectMounts | undefined;
   readonly anonymousVolumes?: AnonymousVolumes | undefined;
@@ -263,9 +267,11 @@ export class StepRunner {
   }
 
   async #create(target: StepTarget, signal: AbortSignal): Promise<ContainerInfo> {
-    const { describe } = this.#options;
+    const { describe, stopStandIns } = this.#options;
     const template = requireTemplate(target.task, target.template);
     const plan = planContainer(target.task, template, await describe(signal));
+    for (const mount of plan.create.HostConfig?.Mounts ?? [])
+      if (mount.Source && stopStandIns !== undefined) await stopStandIns(dataNameOf(mount));
     // The volume of another stack must be refused before its data is set aside.
     if (target.task.Volumes?.some(({ StartsEmpty }) => StartsEmpty))
       await this.#checkVolumes(plan.create.HostConfig?.Mounts ?? [], signal);

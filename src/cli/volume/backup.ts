@@ -31,7 +31,9 @@ export function withBackupOptions(command: Command): Command {
   return withConnection(command)
     .option('--files', 'Copy the files, even if the service has a backup command')
     .addOption(
-      new Option('--dump', 'Save a dump of PostgreSQL, MariaDB or MySQL, without any label').conflicts('files'),
+      new Option('--dump', 'Save a dump, also at zero replicas. PostgreSQL, MariaDB and MySQL need no label').conflicts(
+        'files',
+      ),
     )
     .option('--accept-size', 'Accept that the last backup was smaller than expected, and let earlier ones expire')
     .addOption(new Option('-d, --detach', "Return as soon as the service's backup has started").conflicts('cancel'))

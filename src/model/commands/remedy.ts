@@ -115,6 +115,7 @@ export const remedySchema = Type.Union(
         'roll-back',
         'run-job',
         'scale-to-one',
+        'scale-to-zero',
         'upgrade-data',
       ),
       Service: text(),

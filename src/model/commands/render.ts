@@ -115,6 +115,7 @@ const commands: { readonly [Kind in Remedy['Kind']]: (remedy: Remedy & { Kind: K
   'roll-back': ({ Service }) => line('docker service rollback', Service),
   'run-job': ({ Service }) => line('ruche cron run', Service),
   'scale-to-one': ({ Service }) => `${line('ruche scale', Service)}=1`,
+  'scale-to-zero': ({ Service }) => `${line('ruche scale', Service)}=0`,
   'set-replicas': ({ Service, Replicas }) => line('docker service scale', `${Service}=${Replicas}`),
   'stop-services': ({ Services }) => line('ruche scale', ...Services.map((name) => `${name}=0`)),
 

@@ -27,7 +27,7 @@ test.each([
   expect(formatServer(serverOfFile(file, content) ?? expect.unreachable())).toBe(expected);
 });
 
-test('any text gives a release that survives being stored', async () => {
+test('any string gives a release that survives being stored', async () => {
   const text = fc.oneof(fc.string(), fc.stringMatching(/^[\d.:]{0,9}$/));
   await fc.assert(
     fc.property(fc.constantFrom(...DATABASE_NAMES), text, (name, version) => {

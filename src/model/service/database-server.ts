@@ -9,7 +9,7 @@ export interface DatabaseServer {
   readonly version?: string | undefined;
 }
 
-/** Returns the release in a text such as `17`, `1:11.8.2+maria~ubu2404` or `8.4.3-1.el9`. */
+/** Returns the release in a string such as `17`, `1:11.8.2+maria~ubu2404` or `8.4.3-1.el9`. */
 export function releaseOf(name: DatabaseName, text: string): DatabaseServer {
   const [, major, minor] = /^(?:\d:)?(\d{1,3})(?!\d)(?:\.(\d{1,3})(?!\d))?/.exec(text.trim()) ?? [];
   if (major === undefined) return { name };
@@ -17,7 +17,7 @@ export function releaseOf(name: DatabaseName, text: string): DatabaseServer {
   return minor === undefined ? { name } : { name, version: `${major}.${minor}` };
 }
 
-/** Returns a text such as `PostgreSQL 17`. */
+/** Returns a string such as `PostgreSQL 17`. */
 export function formatServer({ name, version }: DatabaseServer): string {
   return version === undefined ? name : `${name} ${version}`;
 }

@@ -64,6 +64,18 @@ export interface VolumeOrigin {
   readonly Path: string;
 }
 
+/** The newest dump of a replica that writes to a volume or a host path. */
+export interface LastDump {
+  readonly ServiceID: ServiceId;
+  /** The ID of the snapshot, or a prefix of it. */
+  readonly SnapshotID: string;
+  /**
+   * Set if a stand-in has written the dump. No client could change the data until that server had stopped, which was at
+   * this time of day, in milliseconds on the clock of the node.
+   */
+  readonly StoppedAt?: number;
+}
+
 /** One volume or host path with its own data. It outlives services and stacks. A node has at most one record for each name. */
 export interface VolumeRecord extends Meta, RecordPlaces {
   readonly ID: string;
@@ -90,6 +102,7 @@ export interface VolumeRecord extends Meta, RecordPlaces {
   readonly StartsEmpty?: true;
   /** The newest snapshot of this data, whichever service has saved it. `Location` is its repository, and `At` is a store time. */
   readonly LastBackup?: { readonly Location: string; readonly Kind: 'files' | 'dump'; readonly At: Instant };
+  readonly LastDump?: LastDump;
   /** The data is in the node's pool, according to the last operation or check. */
   readonly IsPooled?: true | undefined;
   /** Its node has reported that the volume is network storage, although the services only name it. */

@@ -1,6 +1,6 @@
 #!/bin/sh
-# Prints the end of each file that tells the version of a database in /volume, after its directory and its name.
-# Usage: SUBPATH [DIRECTORY...]. It also looks in the directories that the official images use.
+# Prints the end of each file that has the version of a database in /volume, after its directory and its name.
+# Usage: SUBPATH [DIRECTORY...]. It also searches the directories that the official images use.
 cd "/volume/$1" 2>/dev/null || exit 0
 shift
 for directory in . data [0-9]/docker [0-9][0-9]/docker "$@"; do

@@ -20,20 +20,17 @@ setting() {
 
 client=$(command -v mariadb || command -v mysql) || fail 'the image has no client program'
 dumper=$(command -v mariadb-dump || command -v mysqldump) || fail 'the image has no dump program'
-user=root
+# Only root can dump and load the accounts, and a dump without them would seem complete.
+[ -z "$(setting RANDOM_ROOT_PASSWORD)$(setting ROOT_PASSWORD_HASH)" ] ||
+  fail 'the password of root is random or hashed; replace that variable with MYSQL_ROOT_PASSWORD, or set the labels ruche.backup.command and ruche.backup.restore-command'
 MYSQL_PWD=$(setting ROOT_PASSWORD)
-if [ -z "$MYSQL_PWD" ] && [ -n "$(setting RANDOM_ROOT_PASSWORD)$(setting ROOT_PASSWORD_HASH)" ]; then
-  user=$(setting USER)
-  MYSQL_PWD=$(setting PASSWORD)
-  [ -n "$user" ] || fail 'the password of root is unknown; set MYSQL_ROOT_PASSWORD to it'
-fi
 export MYSQL_PWD
 
 route=--protocol=socket
 run() {
   program=$1
   shift
-  "$program" --user="$user" "$route" --default-character-set=utf8mb4 --max-allowed-packet=1G "$@"
+  "$program" --user=root "$route" --default-character-set=utf8mb4 --max-allowed-packet=1G "$@"
 }
 query() { run "$client" --batch --raw --skip-column-names --execute="$1" </dev/null; }
 query 'do 0' 2>/dev/null || route=--host=127.0.0.1
@@ -65,36 +62,22 @@ dump_with() {
   run "$dumper" --hex-blob --no-tablespaces "$@"
 }
 
-# Without root, the dump is complete only if the user sees a database for each directory.
-require_all_databases() {
-  count=0
-  for directory in "$data"/*/; do
-    case ${directory#"$data"/} in mysql/ | performance_schema/ | sys/ | lost+found/ | '#'*) ;; *) count=$((count + 1)) ;; esac
-  done
-  [ "$(query "select count(*) $schemas")" = "$count" ] ||
-    fail "the user $user cannot read all databases; set MYSQL_ROOT_PASSWORD to the password of root"
-}
-
 dump() {
-  [ "$user" = root ] || require_all_databases
   # A transaction shows one instant only of InnoDB tables.
   others=$(query "select count(*) from information_schema.tables where engine <> 'InnoDB' and table_schema not in $system")
-  if [ "$others" = 0 ]; then locking=--single-transaction
-  elif [ "$user" = root ]; then locking=--lock-all-tables
-  else locking=--lock-tables
-  fi
+  if [ "$others" = 0 ]; then locking=--single-transaction; else locking=--lock-all-tables; fi
   names=$(query "select schema_name $schemas")
   set --
   while IFS= read -r name; do [ -z "$name" ] || set -- "$@" "$name"; done <<END
 $names
 END
   echo "-- All databases of $version"
-  [ "$user" != root ] || dump_accounts
+  dump_accounts
   [ $# = 0 ] || dump_with "$locking" --routines --events --databases -- "$@"
 }
 
 load() {
-  if [ "$user" = root ]; then query 'set global max_allowed_packet = 1073741824, global log_bin_trust_function_creators = 1'; fi
+  query 'set global max_allowed_packet = 1073741824, global log_bin_trust_function_creators = 1'
   # The entrypoint and its init scripts have created databases.
   query "select concat('drop database \`', replace(schema_name, '\`', '\`\`'), '\`;') $schemas" | run "$client"
   run "$client" --binary-mode --comments

@@ -63,7 +63,8 @@ adapt_roles() {
   cat
 }
 
-load() {
+# Loads a dump, without waiting for the disk.
+load_unflushed() {
   read -r _ && read -r title || title=''
   # The tables of a single database would end up in the wrong one.
   [ "$title" = '-- PostgreSQL database cluster dump' ] ||
@@ -71,7 +72,13 @@ load() {
   reset </dev/null
   PGOPTIONS="$PGOPTIONS -c synchronous_commit=off"
   adapt_roles | sql
-  sql -c checkpoint </dev/null
+}
+
+checkpoint() { sql -c checkpoint </dev/null; }
+
+load() {
+  load_unflushed
+  checkpoint
 }
 
 # Fails if the server has something that a dump would lose, and otherwise prints its size and the bytes that a copy needs.
@@ -115,7 +122,7 @@ pack_files() {
   cd "$1" || exit
   inner=.${data#"$1"}
   set --
-  # The tar of BusyBox may lack --exclude, and it refuses to write an empty archive.
+  # The tar of BusyBox may not support --exclude, and it refuses to write an empty archive.
   while [ "$inner" != . ]; do
     for path in "${inner%/*}"/* "${inner%/*}"/.[!.]*; do
       case $path in "$inner" | ./lost+found) ;; *) [ ! -e "$path" ] || set -- "$@" "$path" ;; esac
@@ -127,7 +134,7 @@ pack_files() {
 
 unpack_files() { tar -xf - -C "$1"; cat >/dev/null; }
 
-# Prints one line for each fact about logins and settings that an upgrade must keep.
+# Prints one line for each property of the logins and settings that an upgrade must keep.
 describe_access() {
   for name in postgresql.conf postgresql.auto.conf pg_hba.conf pg_ident.conf; do
     [ ! -f "$data/$name" ] || printf 'the checksum of %s\t%s\n' "$name" "$(cksum <"$data/$name")"

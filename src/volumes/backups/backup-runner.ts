@@ -10,7 +10,6 @@ import {
   backupStateOf,
   currentImages,
   findMissingBackups,
-  hasStoppingClients,
   imagesToReplicate,
   isLockAbandoned,
   type MaintenanceIo,
@@ -29,6 +28,7 @@ import {
   CLUSTER_RESTORE_ID,
   clockOffsetMs,
   isReadingSnapshots,
+  type LastDump,
   MIN_COMPARED_VOLUME_BYTES,
   type NodeId,
   nameOf,
@@ -42,6 +42,7 @@ import {
   type VolumeRecord,
   type VolumeReference,
 } from '../../model/index.ts';
+import { awaitStop, planStoppedDump } from '../databases/stopped-dump.ts';
 import { failed } from '../errors.ts';
 import type { ManagerPort } from '../manager-port.ts';
 import { requireRecordedData } from '../recorded-data.ts';
@@ -66,9 +67,6 @@ const MAX_CORRECTION_ROUNDS = 100;
 const MAX_COMPARED_DUMP_BYTES = 64 * 1_024;
 const MEASURE_TIMEOUT_MS = 60_000;
 const IDLE_POLL_MS = 1_000;
-/** How long a dump waits for the tasks that are stopping. */
-const STOP_WAIT_MS = 5 * 60_000;
-const STOP_POLL_MS = 200;
 /** How long scheduled work waits for a lock in the repository. The lock of a dead process expires after 30 minutes. */
 const LOCK_WAIT_MS = 35 * 60_000;
 const LOCK_POLL_MS = 30_000;
@@ -91,6 +89,8 @@ interface Run {
   readonly startedAt: number;
   readonly snapshots: SavedSnapshot[];
   readonly errors: string[];
+  /** All services of a group share this. See `BackupResult`. */
+  readonly dumps: Map<string, LastDump>;
   readonly onBytes: (bytes: number) => void;
   readonly signal: AbortSignal;
   /** The backup includes a dump. Unchanged files are saved again then, because a restore would otherwise prefer the dump. */
@@ -101,6 +101,7 @@ type Origin = Omit<SnapshotOrigin, keyof Run['origin']>;
 
 /** A replica to save, with the run of its service. */
 interface Part extends BackupTarget {
+  readonly service: Service;
   readonly run: Run;
   /** The records of its volumes. Its node has confirmed that it has their data. */
   readonly records: readonly VolumeRecord[];
@@ -277,7 +278,7 @@ export class BackupRunner implements BackupIo, MaintenanceIo {
     const origin = { ClusterID: view.cluster()?.ID ?? '', Time: timestamp(manager.storeNow() + clockOffsetMs(view)) };
     const progress = (bytes: number) => backupProgress(manager.view(), subject, bytes, manager.storeNow());
     return await withProgress(clock, manager, progress, async (onBytes) => {
-      const run: Run = { access, origin, startedAt, snapshots: [], errors: [], onBytes, signal };
+      const run: Run = { access, origin, startedAt, snapshots: [], errors: [], dumps: new Map(), onBytes, signal };
       if (subject === CLUSTER_BACKUP) {
         const errors = await this.#backUpCluster(run);
         return { startedAt, snapshots: run.snapshots, errors };
@@ -332,14 +333,17 @@ export class BackupRunner implements BackupIo, MaintenanceIo {
 
   /** Saves each replica of a service and of its peers. If one replica fails, the others are still saved. */
   async #backUpGroup(service: Service, copiesFiles: boolean, common: Run): Promise<BackupResult> {
-    const view = this.#options.manager().view();
+    const { clock, manager } = this.#options;
+    const isDumpRequested = backupStateOf(manager().view(), service.ID)?.pendingRequest?.WithDump === true;
+    if (isDumpRequested) await awaitStop(clock, () => manager().view(), service.ID, common.signal);
+    const view = manager().view();
     const own = runOf(service, common);
-    const subject = backupStateOf(view, service.ID)?.pendingRequest?.WithDump ? withDump(service) : service;
     const members = backupGroupOf(view, service).map((member) => {
       const run = member.ID === service.ID ? own : runOf(member, common);
-      const { targets, errors } = planBackup(view, run === own ? subject : member, copiesFiles);
+      const mustDump = isDumpRequested && run === own;
+      const { targets, errors } = planBackup(view, mustDump ? withDump(member) : member, copiesFiles, mustDump);
       run.errors.push(...errors);
-      return { subject: member.ID, run, targets: targets.map((target) => ({ ...target, run })) };
+      return { subject: member.ID, run, targets: targets.map((target) => ({ ...target, service: member, run })) };
     });
     const targets = members.flatMap((member) => member.targets);
     const files = targets.filter(({ dump }) => dump === undefined);
@@ -353,7 +357,7 @@ export class BackupRunner implements BackupIo, MaintenanceIo {
     const peers = members
       .filter(({ run }) => run !== own)
       .map(({ subject, run: { snapshots, errors } }) => ({ subject, snapshots, errors }));
-    return { startedAt: own.startedAt, snapshots: own.snapshots, errors: own.errors, peers };
+    return { startedAt: own.startedAt, snapshots: own.snapshots, errors: own.errors, dumps: own.dumps, peers };
   }
 
   /** Saves one replica, or the files of several replicas on one node. It adds the errors to their runs. */
@@ -383,27 +387,25 @@ export class BackupRunner implements BackupIo, MaintenanceIo {
   }
 
   async #backUpDump(part: Part, dump: NonNullable<Part['dump']>): Promise<void> {
-    const { node, volumes, owners, records, run } = part;
+    const { service, node, volumes, owners, records, run } = part;
+    const { containerId, command, opened } = dump;
     const { transport, manager } = this.#options;
-    await this.#awaitStoppingTasks(run);
     const Time = timestamp(manager().storeNow() + clockOffsetMs(manager().view()));
     const followsFiles = run.snapshots.some(({ Kind, NodeID }) => Kind === 'files' && NodeID === node.ID);
     const origin = { ...originOf(part, owners ?? records), Kind: 'dump', followsFiles } as const;
-    const source: Source = (signal) => transport.dump(node.ID, dump, signal);
+    let StoppedAt: number | undefined;
+    const source: Source = async function* (signal) {
+      if (containerId !== undefined) return yield* transport.dump(node.ID, { containerId, command }, signal);
+      const plan = () => planStoppedDump(manager().view(), service, part, command);
+      const sources = opened.map(({ Name }) => Name);
+      StoppedAt = yield* transport.dumpStopped(node.ID, sources, plan, signal);
+    };
     const names = volumes.map(({ Name }) => Name);
     const saved = await this.#save({ ...run, origin: { ...run.origin, Time } }, origin, names, source);
     const VolumeBytes = saved.SizeBytes < MAX_COMPARED_DUMP_BYTES ? await this.#measureVolume(part) : undefined;
     run.snapshots.push({ ...saved, ...(VolumeBytes !== undefined && { VolumeBytes }) });
-  }
-
-  /** A user who has just scaled the writers to zero expects their last writes in the dump. */
-  async #awaitStoppingTasks({ origin, signal }: Run): Promise<void> {
-    const { clock, manager } = this.#options;
-    const deadline = clock.now() + STOP_WAIT_MS;
-    while (clock.now() < deadline && hasStoppingClients(manager().view(), origin.ServiceID ?? '')) {
-      await sleep(clock, STOP_POLL_MS, signal);
-      signal.throwIfAborted();
-    }
+    const last = { ServiceID: service.ID, SnapshotID: saved.ID, ...(StoppedAt !== undefined && { StoppedAt }) };
+    for (const { ID } of opened) run.dumps.set(ID, last);
   }
 
   /** Returns the size of the smallest volume of a replica that could be a database, or `undefined` if that is unknown. */

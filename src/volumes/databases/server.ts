@@ -5,12 +5,12 @@ import type { Engine } from '../../engine/index.ts';
 import { type ContainerId, databaseCommand, type VolumeReference } from '../../model/index.ts';
 import { failed } from '../errors.ts';
 import type { HostEngines } from '../host/directories.ts';
-import { dump, load } from '../host/dump.ts';
+import { dump, loadUnflushed } from '../host/dump.ts';
 import type { SpaceLimits } from '../host/space.ts';
 import { resultOf } from '../streams.ts';
 
 /** A server may have to recover from a crash first. */
-const START_TIMEOUT_MS = 15 * 60_000;
+export const START_TIMEOUT_MS = 15 * 60_000;
 const START_POLL_MS = 50;
 const MAX_START_POLL_MS = 1_000;
 /** This is enough for the row counts of about 400,000 tables. */
@@ -61,7 +61,7 @@ export class Server {
     return dump(engines, { containerId: this.#containerId, command }, log, this.#signal);
   }
 
-  /** Passes a stream to an action, which fails if the disk of `volume` runs out of space. */
+  /** Passes a stream to an action, which fails if the disk of `volume` runs out of space. It does not sync that disk. */
   async write(
     volume: VolumeReference,
     input: AsyncIterable<Uint8Array>,
@@ -70,7 +70,8 @@ export class Server {
   ): Promise<void> {
     const { engines, limits } = this.#options;
     const command = databaseCommand(this.#database, action, ...args);
-    await load(engines, limits, { containerId: this.#containerId, command, volumes: [volume] }, input, this.#signal);
+    const request = { containerId: this.#containerId, command, volumes: [volume] };
+    await loadUnflushed(engines, limits, request, input, this.#signal);
   }
 
   /** @param name Starts the error message, such as `the new version`. */
@@ -101,10 +102,15 @@ export class Server {
     if (code !== 0) throw failed(`${name} did not shut down cleanly: ${await this.#lastLogLines()}`);
   }
 
-  async #lastLogLines(): Promise<string> {
-    const options = { stdout: true, stderr: true, follow: false, tail: LOG_LINES };
-    const records = (await Array.fromAsync(this.#options.logs(this.#containerId, options, this.#signal))).flat();
-    const lines = records.map(({ bytes }) => Buffer.from(bytes).toString().trim());
-    return maskPasswords(lines.filter((line) => line !== '').join(' / ')).slice(-MAX_LOG_CHARACTERS);
+  #lastLogLines(): Promise<string> {
+    return lastLogLines(this.#options, this.#containerId, this.#signal);
   }
+}
+
+/** Returns the end of a container's log as one line, for an error message. */
+export async function lastLogLines({ logs }: ServerOptions, id: ContainerId, signal: AbortSignal): Promise<string> {
+  const options = { stdout: true, stderr: true, follow: false, tail: LOG_LINES };
+  const records = (await Array.fromAsync(logs(id, options, signal))).flat();
+  const lines = records.map(({ bytes }) => Buffer.from(bytes).toString().trim());
+  return maskPasswords(lines.filter((line) => line !== '').join(' / ')).slice(-MAX_LOG_CHARACTERS);
 }

@@ -1,50 +1,88 @@
-/** Derives the two servers of an upgrade from the old and the new version of a service. See docs/design/databases.md. */
-import { isWithinPath, type Mount, msToNanos, normalPath, payloadFiles, type TaskTemplate } from '../../model/index.ts';
+/** Derives servers that no client can reach from the template of a service. See docs/design/databases.md. */
+import type { StandInRequest } from '../../agent/index.ts';
+import {
+  databaseOf,
+  isWithinPath,
+  type Mount,
+  msToNanos,
+  normalPath,
+  payloadFiles,
+  payloadOf,
+  type TaskTemplate,
+} from '../../model/index.ts';
+import type { View } from '../../store/index.ts';
 
 export const STAND_IN_LABEL = 'ruche.stand-in';
 /** A server writes all changed pages when it stops. */
 export const STOP_GRACE_MS = 5 * 60_000;
 
 const INIT_SCRIPTS = '/docker-entrypoint-initdb.d';
-/** Other containers can reach a server through a socket in one of these directories. */
-const SOCKET_DIRECTORIES = ['/run/postgresql', '/var/run/postgresql', '/run', '/var/run', '/tmp'];
+/** Other containers can reach a recognized database through a socket in one of these directories. */
+const SOCKET_DIRECTORY = /^(\/tmp|(\/var)?\/run(\/postgresql|\/mysqld)?)$/;
 
 const targetOf = ({ Target = '' }: Mount) => normalPath(Target);
 const isShared = ({ Type, Source }: Mount) => Type !== 'tmpfs' && Boolean(Source);
 
-/** Returns the template of a server that no client can reach. */
-export function sealed(template: TaskTemplate): TaskTemplate {
+/** Returns a template with the content of its secrets and configs. */
+export function withPayloads(view: View, template: TaskTemplate): Omit<StandInRequest, 'id'> {
+  const files = payloadFiles(template.Spec.ContainerSpec ?? {});
+  const objects = new Set(files.flatMap(({ kind, id }) => view.get(kind, id) ?? []));
+  return { template, payloads: Array.from(objects, payloadOf) };
+}
+
+/**
+ * Returns the template of a server that no client can reach. The service's DNS names resolve to the loopback address,
+ * because its commands and its health check may use them.
+ *
+ * @param hostname The hostname that is stored with the replica's data, if there is one.
+ */
+export function sealed(template: TaskTemplate, slot: number, hostname?: string): TaskTemplate {
   const { ServiceID: ID, ServiceName: Name, ServiceLabels: Labels = {}, EndpointSpec: _ports, ...rest } = template;
-  const { ContainerSpec: container = {}, Resources } = template.Spec;
+  const { ContainerSpec: container = {}, Resources, Networks = [] } = template.Spec;
+  const isDatabase = databaseOf({ Labels }) !== undefined;
   const Mounts = (container.Mounts ?? []).map((mount): Mount => {
-    const hasSockets = isShared(mount) && SOCKET_DIRECTORIES.includes(targetOf(mount));
+    const hasSockets = isDatabase && isShared(mount) && SOCKET_DIRECTORY.test(targetOf(mount));
     return hasSockets ? { Type: 'tmpfs', Target: targetOf(mount), TmpfsOptions: { Mode: 0o1777 } } : mount;
   });
+  const Hostname = container.Hostname || hostname || 'localhost';
+  const aliases = Networks.flatMap(({ Aliases = [] }) => Aliases);
+  const names = [...new Set([Name, Hostname, ...aliases])].filter((name) => !name.includes('{{'));
   const ContainerSpec = {
     ...container,
     Labels: { ...container.Labels, [STAND_IN_LABEL]: 'true' },
+    Hostname,
+    Hosts: [...(container.Hosts ?? []), `127.0.0.1 ${names.join(' ')}`],
     Mounts,
-    Healthcheck: { Test: ['NONE'] },
     OpenStdin: false,
-    StopSignal: 'SIGINT',
-    StopGracePeriod: msToNanos(STOP_GRACE_MS),
   };
   return {
     ...rest,
     ServiceID: ID,
-    ServiceName: `${Name}-upgrade`,
+    ServiceName: `${Name}-stand-in`,
     ServiceLabels: Labels,
-    RunOf: { ID, Name, Labels, Slot: 1 },
+    RunOf: { ID, Name, Labels, Slot: slot },
     Spec: { ContainerSpec, ...(Resources && { Resources }), Networks: [{ Target: 'none' }] },
   };
 }
 
+/** Like `sealed`, for a PostgreSQL server in an upgrade. It gets the time for a clean shutdown. */
+export function sealedForUpgrade(template: TaskTemplate): TaskTemplate {
+  const base = sealed(template, 1);
+  const ContainerSpec = {
+    ...base.Spec.ContainerSpec,
+    Healthcheck: { Test: ['NONE'] },
+    StopSignal: 'SIGINT',
+    StopGracePeriod: msToNanos(STOP_GRACE_MS),
+  };
+  return { ...base, Spec: { ...base.Spec, ContainerSpec } };
+}
+
 /**
- * Like `sealed`, for the new version. It gets the staged volume and no init scripts. Its other mounts are read-only, so
- * that it cannot overwrite an archive of the old server's write-ahead log, for example.
+ * Like `sealedForUpgrade`, for the new version. It gets the staged volume and no init scripts. Its other mounts are
+ * read-only, so that it cannot overwrite an archive of the old server's write-ahead log, for example.
  */
 export function sealedOnStaged(template: TaskTemplate, volume: string, staged: string): TaskTemplate {
-  const base = sealed(template);
+  const base = sealedForUpgrade(template);
   const container = base.Spec.ContainerSpec ?? {};
   const isInitScript = (path: string) => isWithinPath(path, INIT_SCRIPTS);
   const mounts = (container.Mounts ?? [])

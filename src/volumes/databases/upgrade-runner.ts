@@ -5,8 +5,6 @@ import {
   databaseMountOf,
   databaseOf,
   normalPath,
-  payloadFiles,
-  payloadOf,
   sourceAs,
   stagedVolumeName,
   type TaskTemplate,
@@ -19,15 +17,13 @@ import type { MoveRunnerOptions } from '../move-runner.ts';
 import { requireRecordedData } from '../recorded-data.ts';
 import { previewOfMove } from '../task-preview.ts';
 import { PROGRESS_UNIT_BYTES, type UpgradePlan, type UpgradeServer } from '../transport/operations.ts';
-import { sealed, sealedOnStaged } from './stand-ins.ts';
+import { sealedForUpgrade, sealedOnStaged, withPayloads } from './stand-ins.ts';
 
 /** It is longer than the node's own limit for a pull, so that the node's more detailed error is the one reported. */
 const PREPARE_TIMEOUT_MS = 70 * 60_000;
 
 function serverOf(view: View, template: TaskTemplate, mountPoint: string, directory: string): UpgradeServer {
-  const files = payloadFiles(template.Spec.ContainerSpec ?? {});
-  const objects = new Set(files.flatMap(({ kind, id }) => view.get(kind, id) ?? []));
-  return { template, payloads: Array.from(objects, payloadOf), mountPoint: normalPath(mountPoint), directory };
+  return { ...withPayloads(view, template), mountPoint: normalPath(mountPoint), directory };
 }
 
 function planOf(view: View, operation: StepInput): UpgradePlan {
@@ -52,7 +48,7 @@ function planOf(view: View, operation: StepInput): UpgradePlan {
   const staged = stagedVolumeName(volume.Name, operation.ID);
   return {
     volume,
-    old: serverOf(view, sealed(old), oldMount.Target, normalPath(oldMount.Target + Path)),
+    old: serverOf(view, sealedForUpgrade(old), oldMount.Target, normalPath(oldMount.Target + Path)),
     new: serverOf(view, sealedOnStaged(next, volume.Name, staged), newMount.Target, database.directory),
   };
 }

@@ -99,10 +99,21 @@ export async function* dump(
 export async function load(
   engines: HostEngines,
   limits: SpaceLimits,
-  { containerId, command, volumes }: Omit<LoadRequest, 'operationId'>,
+  request: Omit<LoadRequest, 'operationId'>,
   input: AsyncIterable<Uint8Array>,
   signal: AbortSignal,
 ): Promise<void> {
+  await syncFileSystem(await loadUnflushed(engines, limits, request, input, signal), signal);
+}
+
+/** Like `load`, but the caller must sync the file system of the returned directory. */
+export async function loadUnflushed(
+  engines: HostEngines,
+  limits: SpaceLimits,
+  { containerId, command, volumes }: Omit<LoadRequest, 'operationId'>,
+  input: AsyncIterable<Uint8Array>,
+  signal: AbortSignal,
+): Promise<string> {
   const container = await requireRunning(engines, containerId, signal);
   // One directory is enough to watch the free space, because the swap has checked that all volumes are on one file
   // system.
@@ -125,7 +136,7 @@ export async function load(
   const { code, stderr } = await awaitExit(frames).finally(() => space.signal.throwIfAborted());
   if (code !== 0) throw failed(commandFailure('restore', [String(code)], stderr.trim()));
   if (!hasInputEnded) throw failed('the restore command has ended before the end of the dump');
-  await syncFileSystem(directory, signal);
+  return directory;
 }
 
 /**

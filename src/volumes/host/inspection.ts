@@ -51,7 +51,7 @@ export async function hasChangedSince(
 ): Promise<boolean> {
   const directory = await readableDirectory(engines, volume, signal);
   if (directory === undefined) return true;
-  // A program can set the modification time of a file, but not its change time.
+  // A process can set the modification time of a file, but not its change time.
   const command = ['find', '/volume', '-newerct', `@${sinceMs / 1_000}`, '-printf', 'x', '-quit'];
   return (await runInJail(directory, command, signal)) !== '';
 }

@@ -136,6 +136,11 @@ export interface UpgradePlan {
   readonly new: UpgradeServer;
 }
 
+/** The input of the request `dump-stopped`, as JSON. */
+export interface StoppedDumpPlan extends Omit<StandInRequest, 'id'> {
+  readonly command: string;
+}
+
 /** The requests that a node's `UpgradeHost` serves. */
 export type UpgradeRequest = { readonly operationId: string } & (
   | { readonly operation: 'upgrade-rehearse'; readonly containerId: ContainerId }
@@ -279,6 +284,7 @@ export type NodeRequest =
   | SnapshotRequest
   | StandbyRequest
   | UpgradeRequest
+  | { readonly operation: 'dump-stopped'; readonly volumes: readonly string[] }
   | { readonly operation: 'ulimits' }
   | { readonly operation: 'prepare'; readonly task: TaskPreview }
   | { readonly operation: 'fetch'; readonly task: TaskPreview }
@@ -429,6 +435,7 @@ export const resultSchemas = {
   adopt: Type.Boolean(),
   'find-databases': Type.Array(Type.Object({ path: text, server: text }), { maxItems: 1_000 }),
   'find-changes': Type.Boolean(),
+  'dump-stopped': Type.Integer({ minimum: 0, maximum: Number.MAX_SAFE_INTEGER }),
   'upgrade-rehearse': Type.Object({ receipt: receiptSchema, sizeBytes: sizeSchema }),
   import: receiptSchema,
   'stage-empty': receiptSchema,

@@ -67,6 +67,7 @@ import {
   resultSchemas,
   type SnapshotReadRequest,
   type Staging,
+  type StoppedDumpPlan,
   type StreamRequest,
   type SwapRequest,
   type SwapResponse,
@@ -393,6 +394,29 @@ export class VolumeTransport {
     signal: AbortSignal,
   ): AsyncGenerator<Uint8Array, void> {
     yield* this.#call(nodeId, { operation: 'dump', ...dump }, signal);
+  }
+
+  /**
+   * Streams the dump of a service that is scaled to zero.
+   *
+   * @param volumes The names of the replica's volumes and host paths.
+   * @param plan Must throw unless the service is still stopped. Any task that starts later cancels the dump.
+   * @returns The time of day at which the node had stopped the server again, in milliseconds on its own clock.
+   */
+  async *dumpStopped(
+    nodeId: NodeId,
+    volumes: readonly string[],
+    plan: () => StoppedDumpPlan,
+    signal: AbortSignal,
+  ): AsyncGenerator<Uint8Array, number> {
+    const accepted = Promise.withResolvers<void>();
+    async function* input() {
+      await accepted.promise;
+      yield* jsonInput(plan());
+    }
+    const output = this.#call(nodeId, { operation: 'dump-stopped', volumes }, signal, input());
+    await output.next().finally(accepted.resolve);
+    return this.#validate('dump-stopped', nodeId, yield* output);
   }
 
   /** Passes a dump to a shell command in a container. It throws unless the command reads all of it and succeeds. */

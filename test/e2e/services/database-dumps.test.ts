@@ -1,9 +1,10 @@
 // Real servers in images like the official ones, from Compose files without any health check or dump command.
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { appendFile, mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { commandsOn, requiresRestic } from '../../support/backups.ts';
+import { waitFor } from '../../support/command.ts';
 import { requiresMicromamba } from '../../support/conda.ts';
 import { importOfficialMariadb, importOfficialMysql, importOfficialPostgres } from '../../support/database-images.ts';
 import { LabSwarm } from '../../support/lab-swarm.ts';
@@ -11,6 +12,7 @@ import { requiresMariadb } from '../../support/mariadb.ts';
 import { requiresPostgres } from '../../support/postgres.ts';
 import { createFastRepository } from '../../support/restic-repository.ts';
 import { withShortMonitor } from '../../support/short-waits.ts';
+import { OPERATION_TIMEOUT_MS } from '../../support/timing.ts';
 
 const PASSWORD = 'a "b$ c';
 const TABLE = 'create table orders (id int primary key, note text);';
@@ -77,11 +79,11 @@ describe('a recognized database', {
       await ruche(`volume restore ${db} --snapshot ${dump?.ID} --volume ${stack}_${volume} --yes`, ...flags);
     }
 
-    async function deploy(volume: string, { clients = 1, labels = {} } = {}): Promise<string> {
+    async function deploy(volume: string, { clients = 1 } = {}): Promise<string> {
       const volumes = [`${volume}:${server.directory}`, './init.sql:/docker-entrypoint-initdb.d/init.sql:ro'];
       const web = { image: 'busybox', command: 'sleep 1d', stop_signal: 'SIGKILL', depends_on: ['db'] };
       const services = {
-        db: withShortMonitor({ image, environment, volumes, secrets: ['password'], deploy: { labels } }),
+        db: withShortMonitor({ image, environment, volumes, secrets: ['password'] }),
         web: withShortMonitor({ ...web, deploy: { replicas: clients } }),
       };
       const file = { services, volumes: { [volume]: {} }, secrets: { password: { file: './password' } } };
@@ -100,12 +102,13 @@ describe('a recognized database', {
       expect(await docker(`ps --filter name=${db} --format {{.Status}}`)).toContain('(healthy)');
     });
 
-    test('has a dump that is refused for a new volume while it lacks writes', async () => {
+    test('has a dump that is refused for a new volume if it is missing writes from an exec, while all clients are stopped', async () => {
       await writeFile(join(directory, 'init.sql'), `${TABLE}\ninsert into orders values (0, 'seed');\n`);
       await sql(`insert into orders values (1, 'before');\n${server.extras}`);
+      await ruche(`scale ${stack}_web=0`);
       await ruche(`backup now ${db} --dump`);
       await sql("insert into orders values (2, 'after')");
-      await deploy('second');
+      await deploy('second', { clients: 0 });
       await expect(restore('second')).rejects.toThrow(/may have writes from after this dump.*--accept-data-loss/s);
 
       await restore('second', '--accept-data-loss');
@@ -113,18 +116,71 @@ describe('a recognized database', {
       expect(await sql('select note from notes', server.reader)).toBe('né 🐝');
     });
 
-    test('moves to a new volume through a dump if its clients were stopped first', {
-      skip: stack !== 'postgres',
-    }, async () => {
-      const labels = { 'ruche.backup.dump': 'true', 'ruche.backup.dump-only': 'true' };
+    test('moves to a new volume through a dump of the stopped service', async () => {
       await sql("insert into orders values (3, 'last')");
-      await deploy('second', { clients: 0, labels });
-      await ruche(`backup now ${db}`);
-      await deploy('third', { clients: 0, labels });
+      await ruche(`scale ${db}=0`);
+      await ruche(`backup now ${db} --dump`);
+      await deploy('third', { clients: 0 });
       await restore('third');
       expect(await sql('select note from orders order by id')).toBe('seed\nbefore\nlast');
     });
 
+    test('has no dump without its accounts', { skip: stack !== 'mariadb' }, async () => {
+      await docker(`service update --env-add MARIADB_RANDOM_ROOT_PASSWORD=yes ${db}`);
+      await expect(ruche(`backup now ${db} --dump`)).rejects.toThrow('the password of root is random');
+    });
+
     afterAll(() => docker(`service rm ${db} ${stack}_web`));
+  });
+
+  describe('or any other server', { timeout: 200_000 }, () => {
+    /** The server writes a file when it starts and when it stops. Its dump fails until it has started. */
+    async function deploy(source: string, command = 'cat /tmp/ready /data/rows'): Promise<void> {
+      const db = withShortMonitor({
+        image: 'busybox',
+        command: ['sh', '-c', 'trap "date > /data/stopped; exit" TERM; sleep 1; touch /tmp/ready; sleep 1d & wait'],
+        volumes: [`${source}:/data`],
+        deploy: { labels: { 'ruche.backup.command': command, 'ruche.backup.restore-command': 'cat > /data/rows' } },
+      });
+      const volumes = source.startsWith('/') ? {} : { [source]: {} };
+      await writeFile(join(directory, 'compose.yaml'), JSON.stringify({ services: { db }, volumes }));
+      await ruche(`deploy --yes --pull never --name plain -f ${directory}/compose.yaml`);
+    }
+    const append = (row: string) => ruche('exec -n plain_db sh -c', [`echo ${row} >> /data/rows`]);
+    async function restore(volume: string): Promise<void> {
+      const dump = (await snapshots('plain_db')).findLast(({ Kind }) => Kind === 'dump');
+      await ruche(`volume restore plain_db --snapshot ${dump?.ID} --volume plain_${volume} --yes`);
+    }
+
+    test('has a dump that is refused if a host path was written after it, and the advice works', async () => {
+      const path = join(directory, 'data');
+      await mkdir(path);
+      await deploy(path);
+      await append('first');
+      await ruche('scale plain_db=0');
+      await expect(ruche('backup now plain_db')).rejects.toThrow('ruche backup now plain_db --dump');
+      await ruche('backup now plain_db --dump');
+      await appendFile(join(path, 'rows'), 'second\n');
+      await deploy('first');
+      await expect(restore('first')).rejects.toThrow('"ruche scale plain_db=0" and "ruche backup now plain_db --dump"');
+
+      await deploy(path);
+      await ruche('scale plain_db=0');
+      await ruche('backup now plain_db --dump');
+      await deploy('second');
+      await restore('second');
+      expect(await ruche('exec -n plain_db cat /data/rows')).toBe('first\nsecond');
+    });
+
+    test('loses its stand-in before it is scaled up again', async () => {
+      const standIns = () => docker('ps --all --quiet --filter label=ruche.stand-in');
+      await deploy('second', 'echo start; sleep 1d');
+      await ruche('scale plain_db=0');
+      const dumping = Promise.allSettled([ruche('backup now plain_db --dump')]);
+      await waitFor('the stand-in runs', async () => (await standIns()) !== '', OPERATION_TIMEOUT_MS);
+      await ruche('scale plain_db=1');
+      expect(await standIns()).toBe('');
+      expect(await dumping).toMatchObject([{ reason: { message: expect.stringContaining('a task has started') } }]);
+    });
   });
 });

@@ -143,9 +143,9 @@ async function submit(
   const volumeSteps = preceding.flatMap(({ steps }) => steps);
   // A request that is only checked has unread images, and a restored stack gets its volumes from the trash.
   const databases = comparesRelease || onPlanned ? await examineDatabases(ports, draft, signal) : undefined;
-  const asksForUpgrade = request.kind === 'deploy' && Boolean(request.sent.UpgradedData?.length);
+  const requestsUpgrade = request.kind === 'deploy' && Boolean(request.sent.UpgradedData?.length);
   const gathered = { running, databases, ...(volumeSteps.length > 0 && { volumeSteps }) };
-  const isComplete = running === undefined && volumeSteps.length === 0 && !databases?.servers.size && !asksForUpgrade;
+  const isComplete = running === undefined && volumeSteps.length === 0 && !databases?.servers.size && !requestsUpgrade;
   const planned = isComplete ? draft : decide(requireManager(swarm).view(), requireManager(swarm).storeNow(), gathered);
   const described = describePlan(planned, showsValues);
   const outdated = () => apiError('stack-plan-outdated', { name: described.Stack });

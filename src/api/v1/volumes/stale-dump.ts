@@ -1,12 +1,12 @@
-/** Refuses a dump that lacks the last writes to a volume which its service has left, as in a manual upgrade. */
-import { formatList, formatTimestamp, withTimeout } from '../../../base/index.ts';
-import { impossible, type RestorePlan, writersSince } from '../../../control/index.ts';
+/** Refuses a dump that may be missing the last writes to a volume which its service has left, as in a manual upgrade. */
+import { formatTimestamp, withTimeout } from '../../../base/index.ts';
+import { impossible, type RestorePlan } from '../../../control/index.ts';
 import {
   advise,
   type BackupSnapshot,
   describeVolumes,
+  isHostPath,
   nameOf,
-  STACK_LABEL,
   type VolumeRecord,
   volumesOfOperation,
 } from '../../../model/index.ts';
@@ -15,12 +15,26 @@ import type { ApiPorts } from '../../ports.ts';
 import { requireVolumes } from '../../volumes-port.ts';
 
 const NODE_TIMEOUT_MS = 5 * 60_000;
-/** restic drops the fraction of a second from the time of a snapshot. */
-const TIME_RESOLUTION_MS = 1_000;
+
+/** Returns the records of the data that a dump was taken from. Its tags name only the volumes. */
+function sourcesOf(view: View, { VolumeIDs = [], NodeID, ServiceID }: BackupSnapshot): VolumeRecord[] {
+  const volumes = VolumeIDs.flatMap((id) => view.get('volumeRecord', id) ?? []);
+  const hostPaths = [...view.find('volumeRecord', 'node', NodeID)].filter(({ Name }) => isHostPath(Name));
+  return [
+    ...volumes,
+    ...hostPaths.filter(({ LastDump }) => LastDump !== undefined && LastDump.ServiceID === ServiceID),
+  ];
+}
+
+/** Returns the time of day until which a dump has all writes to a volume, in milliseconds. */
+function completeUntil({ ID, Time }: BackupSnapshot, { LastDump }: VolumeRecord): number {
+  const stoppedAt = LastDump !== undefined && ID.startsWith(LastDump.SnapshotID) ? LastDump.StoppedAt : undefined;
+  return stoppedAt ?? Date.parse(Time);
+}
 
 /**
- * A server changes its files even while nobody writes to it, so their times can only prove that a dump is current. A
- * dump is also current if all clients have been stopped since it began.
+ * A dump is current only if no file of its source has changed since. That holds whichever client or process has written.
+ * Most servers also change their files when they shut down, so they must be dumped while their service is stopped.
  *
  * @throws {RucheError} `volume-operation-impossible`
  */
@@ -32,36 +46,30 @@ export async function requireCurrentDump(
   signal: AbortSignal,
 ): Promise<void> {
   const targets = volumesOfOperation({ Spec: spec });
-  const sources = (dump.VolumeIDs ?? []).flatMap((id) => view.get('volumeRecord', id) ?? []);
   // A volume that is still in use keeps its writes, so loading its dump elsewhere only makes a copy.
-  const left = sources.filter(
+  const left = sourcesOf(view, dump).filter(
     ({ Name, Claims, Problem }) => !targets.includes(Name) && Claims.length === 0 && Problem === undefined,
   );
-  if (loader === undefined || left.length === 0) return;
-  const startedMs = Date.parse(dump.Time);
-  const writers = writersSince(view, loader, startedMs + TIME_RESOLUTION_MS);
-  if (writers.kind === 'nobody') return;
-
-  const hasChanged = async ({ NodeID, Name }: VolumeRecord) => {
+  const hasChanged = async (record: VolumeRecord) => {
+    const { NodeID, Name } = record;
     const node = view.get('node', NodeID);
     if (node?.Status.State !== 'ready') return node !== undefined;
-    const deadline = { timeoutMs: NODE_TIMEOUT_MS, what: `examining volume ${Name}`, signal };
-    const volume = { Name, Labels: {} };
+    const deadline = { timeoutMs: NODE_TIMEOUT_MS, what: `examining ${describeVolumes([Name])}`, signal };
     return await withTimeout(ports.clock, deadline, (inner) =>
-      requireVolumes(ports).hasChangedSince(NodeID, volume, startedMs, inner),
+      requireVolumes(ports).hasChangedSince(NodeID, { Name, Labels: {} }, completeUntil(dump, record), inner),
     );
   };
   const changed: string[] = [];
   for (const record of left) if (await hasChanged(record)) changed.push(record.Name);
-  if (changed.length === 0) return;
+  if (loader === undefined || changed.length === 0) return;
 
-  // The caller may not see the services of other stacks.
-  const own =
-    writers.kind === 'services' ? writers.services.filter(({ Spec }) => Spec.Labels?.[STACK_LABEL] === spec.Stack) : [];
-  const clients = own.length === 0 ? 'its clients' : formatList(own.map((service) => nameOf('service', service)));
-  const problem = `${describeVolumes(changed)} may have writes from after this dump, which began at ${formatTimestamp(dump.Time)}`;
-  const backup = { Kind: 'dump-database', Service: nameOf('service', loader) } as const;
+  const problem = `${describeVolumes(changed)} may have writes from after this dump, which started at ${formatTimestamp(dump.Time)}`;
+  const Service = nameOf('service', loader);
+  const [stop, backup] = [
+    { Kind: 'scale-to-zero', Service },
+    { Kind: 'dump-database', Service },
+  ] as const;
   throw impossible(
-    advise`${problem}. To keep them, deploy the old version with that volume, stop ${clients}, and start over with "${backup}". To load this dump anyway, add --accept-data-loss`,
+    advise`${problem}. To keep them, deploy the old version with that data, and start over with "${stop}" and "${backup}". To load this dump anyway, add --accept-data-loss`,
   );
 }

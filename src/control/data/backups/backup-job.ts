@@ -5,9 +5,11 @@ import {
   CLUSTER_RESTORE_ID,
   isHostPath,
   isImplausiblySmall,
+  type LastDump,
   type SavedSnapshot,
   type Service,
   STACK_LABEL,
+  type VolumeRecord,
 } from '../../../model/index.ts';
 import type { Changed, Commit, Transaction, View } from '../../../store/index.ts';
 import { nodesAffectedBy } from '../../placement/groups/index.ts';
@@ -38,6 +40,8 @@ export interface BackupResult {
   readonly startedAt: Instant;
   readonly snapshots: readonly SavedSnapshot[];
   readonly errors: readonly string[];
+  /** The dumps of the subject and of its peers, by the IDs of their replicas' volume records. */
+  readonly dumps?: ReadonlyMap<string, LastDump>;
   /** The same for the other services in the subject's `backupGroupOf`. */
   readonly peers?: ReadonlyArray<Pick<BackupResult, 'snapshots' | 'errors'> & { readonly subject: string }>;
 }
@@ -185,7 +189,8 @@ function recordAttempt(
   });
   const updates = [own, ...others];
   const covering = updates.flatMap((each) => each.covering);
-  return allOf([...updates.map(({ update }) => update), ...lastBackupUpdates(view, Location, covering)]);
+  const volumes = lastBackupUpdates(view, Location, covering, result.dumps ?? new Map());
+  return allOf([...updates.map(({ update }) => update), ...volumes]);
 }
 
 /** Returns the result of an attempt that has saved nothing. */
@@ -261,15 +266,25 @@ function withVolumesOfMembers(view: View, service: Service | undefined, snapshot
  * Returns the transactions that store the last backup in each volume record. The backup record of a service is not
  * enough, because it is deleted when the service is renamed or removed.
  */
-function lastBackupUpdates(view: View, Location: string, saved: readonly SavedSnapshot[]): Transaction[] {
-  const byVolume = new Map(
-    saved.flatMap((snapshot) => (snapshot.VolumeIDs ?? []).map((id) => [id, snapshot] as const)),
-  );
-  return [...byVolume].slice(0, MAX_UPDATED_VOLUMES).flatMap(([id, { Kind, At }]) => {
+function lastBackupUpdates(
+  view: View,
+  Location: string,
+  saved: readonly SavedSnapshot[],
+  dumps: ReadonlyMap<string, LastDump>,
+): Transaction[] {
+  const backups = new Map<string, NonNullable<VolumeRecord['LastBackup']>>();
+  for (const { VolumeIDs = [], Kind, At } of saved)
+    for (const id of VolumeIDs) if (Kind !== 'cluster') backups.set(id, { Location, Kind, At });
+  const ids = new Set([...backups.keys(), ...dumps.keys()]);
+  return [...ids].slice(0, MAX_UPDATED_VOLUMES).flatMap((id) => {
     const volume = view.get('volumeRecord', id);
-    return volume === undefined || Kind === 'cluster'
-      ? []
-      : putIfUnchanged('volumeRecord', { ...volume, LastBackup: { Location, Kind, At } });
+    if (volume === undefined) return [];
+    const [LastBackup, LastDump] = [backups.get(id), dumps.get(id)];
+    return putIfUnchanged('volumeRecord', {
+      ...volume,
+      ...(LastBackup && { LastBackup }),
+      ...(LastDump && { LastDump }),
+    });
   });
 }
 

@@ -1,25 +1,30 @@
 import {
   archivedMounts,
+  commandOf,
   DUMP_LABEL,
+  desiredReplicas,
   dumpCommandOf,
   hasInheritedDump,
   isJob,
+  isTerminal,
   labelValue,
   type Mount,
   type Node,
   nameOf,
   type Service,
+  type Task,
   UNTRACKED_FILES_LABEL,
   type VolumeRecord,
   type VolumeReference,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
-import { findPrimary, isOutdated, needsPrimary } from '../../replicas/tasks/index.ts';
+import { findPrimary, isLive, isOutdated, mayStillRun, needsPrimary } from '../../replicas/tasks/index.ts';
 import {
   dataMountsOn,
   findVolumeLocation,
   nameOfReplica,
   type Replica,
+  recordsOfSlot,
   replicasOf,
   writersOfRecord,
 } from '../../volumes/records/index.ts';
@@ -33,6 +38,15 @@ export function withDump(service: Service): Service {
   return { ...service, Spec: { ...service.Spec, Labels } };
 }
 
+/** Returns whether a service is scaled to zero, and whether its last tasks have exited. */
+export function stopStateOf(view: View, serviceId: string): 'active' | 'stopping' | 'stopped' {
+  const service = view.get('service', serviceId);
+  if (service?.Spec.Mode?.Replicated === undefined || desiredReplicas(service.Spec) > 0) return 'active';
+  const tasks = [...view.tasksOfService(service.ID)];
+  const mayRun = (task: Task) => mayStillRun(view, task) || (isLive(task) && !isTerminal(task.Status.State));
+  return tasks.some(mayRun) ? 'stopping' : 'stopped';
+}
+
 /** What to save of one replica. */
 export interface BackupTarget {
   readonly node: Node;
@@ -41,8 +55,14 @@ export interface BackupTarget {
   readonly volumes: readonly VolumeReference[];
   /** The names of the volumes into which a deployment has uploaded files that Git does not track. */
   readonly untracked?: readonly string[] | undefined;
-  /** The backup command and the container that runs it. If set, the target is that command's output, and not the files. */
-  readonly dump?: { readonly containerId: string; readonly command: string };
+  /** If set, the target is the output of a command, and not the files. */
+  readonly dump?: {
+    readonly command: string;
+    /** A service that is scaled to zero has no container, so the node starts a stand-in. */
+    readonly containerId: string | undefined;
+    /** The records of the replica's volumes and host paths. */
+    readonly opened: readonly VolumeRecord[];
+  };
   /** The volumes to which the dump belongs, if they are not those of the dumped task. */
   readonly owners?: readonly VolumeRecord[];
 }
@@ -65,8 +85,9 @@ export function findArchivedMounts(view: View, service: Service): readonly Mount
  * There is always a target or an error, except for a job that has not run yet. A replica with a dump can have a second target for its files.
  *
  * @param copiesFiles Saves the files, and no dump.
+ * @param dumpsStopped Also dumps a service that is scaled to zero. Only a user's request may start its server.
  */
-export function planBackup(view: View, service: Service, copiesFiles: boolean): BackupPlan {
+export function planBackup(view: View, service: Service, copiesFiles: boolean, dumpsStopped = false): BackupPlan {
   const command = copiesFiles ? undefined : dumpCommandOf(service.Spec);
   const targets: BackupTarget[] = [];
   const errors: string[] = [];
@@ -93,7 +114,7 @@ export function planBackup(view: View, service: Service, copiesFiles: boolean): 
     if (volumes.length > 0) targets.push({ ...files, volumes });
 
     if (command === undefined) continue;
-    const dump = targetOf(view, replica, command);
+    const dump = targetOf(view, replica, command, dumpsStopped);
     if (typeof dump === 'string') addError(dump);
     else targets.push(dump);
   }
@@ -125,7 +146,12 @@ function planPrimaryDump(view: View, service: Service, replicas: readonly Replic
 }
 
 /** Returns the target for a replica, or a phrase that says why it has none. */
-function targetOf(view: View, replica: Replica, command: string | undefined): BackupTarget | string {
+function targetOf(
+  view: View,
+  replica: Replica,
+  command: string | undefined,
+  dumpsStopped = false,
+): BackupTarget | string {
   const { service, slot = 0, nodeId, runningTask } = replica;
   if (nodeId === undefined) return 'has not run yet';
   const node = view.get('node', nodeId);
@@ -139,6 +165,12 @@ function targetOf(view: View, replica: Replica, command: string | undefined): Ba
   const untracked = labelValue(service.Spec, UNTRACKED_FILES_LABEL)?.split(',');
   if (command === undefined) return { node, slot, volumes, untracked };
 
+  const opened = recordsOfSlot(view, replica.key).filter(({ NodeID }) => NodeID === node.ID);
+  if (stopStateOf(view, service.ID) === 'stopped') {
+    if (dumpsStopped) return { node, slot, volumes, dump: { command, containerId: undefined, opened } };
+    const request = commandOf({ Kind: 'dump-database', Service: nameOf('service', service) });
+    return `is not running, so the backup command cannot run; to start it only for a dump, run: ${request}`;
+  }
   const containerId = runningTask?.Status.ContainerStatus?.ContainerID;
   if (runningTask === undefined || !containerId) return 'is not running, so the backup command cannot run';
   // The author of the command was authorized only for the current spec. A task of an earlier spec may have more
@@ -147,5 +179,5 @@ function targetOf(view: View, replica: Replica, command: string | undefined): Ba
   const earlier = dumpCommandOf({ Labels: { ...Labels, [DUMP_LABEL]: 'true' } });
   if (isOutdated(view, service, runningTask) && earlier !== command)
     return 'runs an earlier spec; the new backup command runs once it is updated';
-  return { node, slot, volumes, dump: { containerId, command } };
+  return { node, slot, volumes, dump: { command, containerId, opened } };
 }

@@ -465,6 +465,20 @@ describe('the plan of a backup', () => {
     });
   });
 
+  test('starts the server of a stopped service only for a requested dump', () => {
+    const labels = { 'ruche.backup.command': 'dump', ...DATABASE };
+    const { world, ID } = start(database(labels));
+    world.updateService(ID, () => database(labels, 0));
+    world.run(30);
+    expect(planBackup(world.view, world.service(ID), false).errors).toEqual([
+      expect.stringContaining('ruche backup now db --dump'),
+    ]);
+    expect(planBackup(world.view, world.service(ID), false, true)).toMatchObject({
+      targets: [{ dump: { command: 'dump', containerId: undefined, opened: [{ Name: 'data' }] } }],
+      errors: [],
+    });
+  });
+
   test('runs no new command in a task of an earlier spec, which may have more privileges', () => {
     const { world, ID, apply } = start(database());
     const task = world.assignedTask(ID);

@@ -41,7 +41,7 @@ export function workingClients(
   { Spec: { Source, Stack, HeldSlots } }: VolumeOperation,
   now: Instant,
 ): ServiceId[] {
-  // The deployment of an upgrade judges the clients, which may need their new version.
+  // The deployment of an upgrade checks the clients, which may need their new version.
   if (changesNode(Source) || Source.Kind === 'upgrade' || Stack === undefined || HeldSlots.length === 0) return [];
   const observation = { since: now, now, version: 'any' } as const;
   return [...view.find('service', 'stack', Stack)]

@@ -60,7 +60,7 @@ export function planUpgrade(
   return plan;
 }
 
-/** Returns the deployment's entry for an operation, and whether that deployment still wants to succeed. */
+/** Returns the deployment's entry for an operation, and whether that deployment is still active. */
 function requestOf(view: View, { ID, Spec }: VolumeOperation) {
   const { Upgrades = [], Phase, Rollback } = view.get('stack', stackId(Spec.Stack ?? ''))?.Deployment ?? {};
   const upgrade = Upgrades.find(({ OperationID }) => OperationID === ID);

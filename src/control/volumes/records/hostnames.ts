@@ -17,6 +17,7 @@ import {
   newId,
   type ReplicaHostname,
   repositoryOfImage,
+  type Service,
   type ServiceSpec,
   STACK_LABEL,
   type Task,
@@ -24,7 +25,7 @@ import {
   type VolumeRecord,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
-import { parseSlotKey, type SlotKey, slotKeyOf } from '../../replicas/tasks/index.ts';
+import { parseSlotKey, type SlotKey, slotKey, slotKeyOf } from '../../replicas/tasks/index.ts';
 import { effectiveSpec } from './mounts.ts';
 import { type RecordWrites, recordsOfSlot, slotOfClaim } from './records.ts';
 
@@ -92,6 +93,13 @@ export function followRestoredHostname(
   const hostname = replica && findHostname(writes.view, replica, restored);
   if (replica === undefined || hostname === undefined) return;
   storeHostname(writes, replica, recordsOfSlot(writes.view, key), hostname);
+}
+
+/** Returns the stored hostname of a replica, if its tasks get one. */
+export function hostnameOfSlot(view: View, { ID, Spec }: Service, slot: number): string | undefined {
+  const key = slotKey(ID, { kind: 'slot', slot });
+  const replica = namedReplica(view, key, Spec);
+  return replica && findOwnHostname(replica, recordsOfSlot(view, key));
 }
 
 function namedReplica(view: View, key: SlotKey, spec: ServiceSpec): NamedReplica | undefined {

@@ -27,6 +27,7 @@ export {
   isVolumeVerified,
   verifyCopy,
 } from './holders.ts';
+export { hostnameOfSlot } from './hostnames.ts';
 export { keepImplicitVolumes, mountsOf, targetOf, withImplicitMounts } from './implicit-mounts.ts';
 export {
   findDeclaredLocation,

@@ -117,7 +117,7 @@ export interface PlanInputs extends WriteContext {
   readonly acceptedStatus?: number | undefined;
   /** The moves or restores that come first. The caller has authorized them. A deployment needs one for each of its `dataMoves`. */
   readonly volumeSteps?: readonly VolumeStep[] | undefined;
-  /** What the images and the volumes say about the databases that change. Without it, their data is not examined. */
+  /** The releases in the images and the volumes of the databases that change. Without it, their data is not examined. */
   readonly databases?: DatabaseInputs | undefined;
   /** What the caller has noticed while it gathered the inputs, such as a tag that it could not resolve. */
   readonly findings?: readonly Finding[];

@@ -180,8 +180,9 @@ function describeSuccessor(
     records.length > 0 ? `the older data in ${existing}` : `${sourceOf(successor)}, and the data is not copied`;
   const [before, after] = [databaseOf(live?.Spec ?? {}), databaseOf(desired?.Spec ?? {})];
   if (before && after && old === databaseMountOf(live?.Spec ?? {}) && findDataObstacle(after, before)) {
+    const stop = commandOf({ Kind: 'scale-to-zero', Service: name });
     const dump = commandOf({ Kind: 'dump-database', Service: name });
-    return `${outcome}; ${formatServer(after)} cannot open those files, so first stop the writers and run "${dump}", and then restore that dump`;
+    return `${outcome}; ${formatServer(after)} cannot open those files, so first run "${stop}" and "${dump}", and then restore that dump`;
   }
   const commands = copyCommands(stack, old, successor, copies, records.length === 0);
   const purpose = records.length > 0 ? 'only to replace that with the current data' : 'to take it along';

@@ -24,7 +24,7 @@ class DatabaseWorld extends ComposeWorld {
   }
 
   /** Deploys a release such as `PostgreSQL 17`, with the paths of its official image. */
-  release(text: string, db: { readonly [key: string]: unknown; readonly environment?: { PGDATA: string } } = {}) {
+  release(text: string, db: { readonly [key: string]: unknown; readonly environment?: Record<string, string> } = {}) {
     const [database, databaseVersion] = text.split(' ') as [DatabaseName, string];
     const isVersioned = database === 'PostgreSQL' && Number(databaseVersion) >= 18;
     const volume = database === 'PostgreSQL' ? (isVersioned ? HOME : OLD_PATH) : '/var/lib/mysql';
@@ -89,7 +89,7 @@ test('PostgreSQL 18 is refused the mount of earlier versions, with the line that
   expect(() => world.release('PostgreSQL 18')).toThrow('run: ruche deploy --upgrade-data db');
 });
 
-test('a database without a named volume is told how PostgreSQL 18 finds its data', () => {
+test('a database without a named volume gets the lines with which PostgreSQL 18 finds its data', () => {
   const world = worldWith('PostgreSQL 17', { volumes: [] });
   expect(() => world.release('PostgreSQL 18', { volumes: [] })).toThrow(
     `PGDATA=${OLD_PATH}, and ${OLD_PATH} under volumes`,
@@ -108,3 +108,18 @@ test('recognizing a database that already runs restarts no task', () => {
   world.release('PostgreSQL 17');
   expect([databaseOf(world.named('db').Spec)?.version, tasks()]).toEqual(['17', before]);
 });
+
+test.each(['MARIADB_RANDOM_ROOT_PASSWORD', 'MYSQL_RANDOM_ROOT_PASSWORD', 'MARIADB_ROOT_PASSWORD_HASH'])(
+  'built-in dumps are refused with %s, because they would have no accounts',
+  (variable) => {
+    const labels = { 'ruche.backup.dump': 'true', 'ruche.backup.schedule': 'off' };
+    const release = (value: string, more = {}) =>
+      new DatabaseWorld().release('MariaDB 11.4', {
+        environment: { [variable]: value },
+        deploy: { labels: { ...labels, ...more } },
+      });
+    expect(() => release('yes')).toThrow(`replace ${variable} with MYSQL_ROOT_PASSWORD`);
+    expect(() => release('')).not.toThrow();
+    expect(() => release('yes', { 'ruche.backup.command': 'mariadb-dump shop' })).not.toThrow();
+  },
+);

@@ -1,4 +1,4 @@
-/** Refuses an image that cannot open the data of its database, and plans the upgrades that a user has asked for. */
+/** Refuses an image that cannot open the data of its database, and plans the upgrades that a user has requested. */
 import {
   advise,
   type DatabaseServer,
@@ -39,7 +39,7 @@ const OLD_POSTGRES_PATH = '/var/lib/postgresql/data';
 const POSTGRES_HOME = '/var/lib/postgresql';
 const VERSIONED_PATH = /^\/var\/lib\/postgresql\/\d+\/docker$/;
 
-/** A mount in which a node must look for data directories. */
+/** A mount in which a node must search for data directories. */
 export interface DatabaseQuery {
   readonly service: string;
   readonly nodeId: NodeId;
@@ -131,7 +131,7 @@ function isRunning(view: View, live: Service | undefined): live is Service {
 
 /**
  * Returns the data that the running server has opened. This covers storage that no node can read, and MariaDB, which
- * does not note each release that has changed its files.
+ * does not record each release that has changed its files.
  */
 function openedData(view: View, { name, live, desired }: DatabaseChange, server: RecognizedDatabase): FoundDatabase[] {
   const running = databaseOf(live?.Spec ?? {});
@@ -166,7 +166,7 @@ export function planDatabases(
     if (server === undefined) return [];
     const own = found.filter(({ service }) => service === change.name);
     const subject = { ...change, proposed, server, isRequested: requested.includes(change.name) };
-    return judge(subject, own, openedData(proposed.view, change, server));
+    return compareWithData(subject, own, openedData(proposed.view, change, server));
   });
   const upgrades = outcomes.flatMap(({ upgrade }) => upgrade ?? []);
   const findings = outcomes.flatMap((outcome) => outcome.findings);
@@ -199,7 +199,7 @@ function refuse(name: string, reason: Explanation): Finding {
   return finding('refusal', 'data-at-risk', name, advise`${name}: ${reason}`);
 }
 
-function judge(subject: Subject, files: readonly FoundDatabase[], opened: readonly FoundDatabase[]): Outcome {
+function compareWithData(subject: Subject, files: readonly FoundDatabase[], opened: readonly FoundDatabase[]): Outcome {
   const { name, server, desired } = subject;
   const refused = (reason: Explanation) => ({ findings: [refuse(name, reason)] });
   const all = [...files, ...opened];
@@ -240,7 +240,7 @@ function describeOverlooked({ name, directory }: RecognizedDatabase, data: Found
   return `${name} would start empty in ${directory}, because its data is in ${data.directory}; add ${setting}`;
 }
 
-/** Says what to change if a service has the mount of PostgreSQL 17, and the data directory of a later version. */
+/** Describes what to change if a service has the mount of PostgreSQL 17, and the data directory of a later version. */
 function describeOldPath(subject: Subject, data: FoundDatabase | undefined): Explanation | undefined {
   const { server, live, desired } = subject;
   if (!VERSIONED_PATH.test(server.directory)) return undefined;

@@ -68,22 +68,37 @@ function earlierLabels(spec: ServiceSpec, live: ServiceSpec | undefined): Labels
   return isSameImage || name === undefined ? labels : { ...labels, [DATABASE_SERVER_LABEL]: name };
 }
 
+/** Matches the name of a variable with which MariaDB or MySQL gets a root password that its container does not know. */
+const UNKNOWN_ROOT_PASSWORD = /^(MARIADB|MYSQL)_(RANDOM_ROOT_PASSWORD|ROOT_PASSWORD_HASH)(_FILE)?(?==.)/;
+
 /** Makes the label `ruche.backup.dump` enough for daily dumps, and refuses it where no command could write them. */
 export function withDumpSchedules(proposed: ProposedRevision, images: Images): ProposedRevision {
-  const wantsDump = (spec: ServiceSpec) => labelValue(spec, DUMP_LABEL);
+  const hasDumpLabel = (spec: ServiceSpec) => labelValue(spec, DUMP_LABEL);
   const Services = proposed.content.Services.map((service) => {
     const { Spec } = service;
-    if (!wantsDump(Spec) || !hasDump(Spec) || parentStackOf(proposed.stack) !== undefined) return service;
+    if (!hasDumpLabel(Spec) || !hasDump(Spec) || parentStackOf(proposed.stack) !== undefined) return service;
     return { ...service, Spec: { ...Spec, Labels: { 'ruche.backup.schedule': '@daily', ...Spec.Labels } } };
   });
   // The plan that only checks a request has not read the images.
-  const unable = Services.filter(({ Spec }) => images !== undefined && wantsDump(Spec) && !hasDump(Spec));
-  const refusals = unable.map(({ Spec }) => {
+  const dumped = Services.filter(({ Spec }) => images !== undefined && hasDumpLabel(Spec));
+  const refusals = dumped.flatMap(({ Spec }) => {
     const name = nameOfSpec(Spec);
-    const message = `${name}: the label ${DUMP_LABEL} needs a recognized PostgreSQL, MariaDB or MySQL server; use ruche.backup.command instead`;
-    return finding('refusal', 'half-protected', name, message);
+    const obstacle = findDumpObstacle(Spec);
+    if (obstacle === undefined) return [];
+    return finding('refusal', 'half-protected', name, `${name}: the label ${DUMP_LABEL} ${obstacle}`);
   });
   return withFindings({ ...proposed, content: { ...proposed.content, Services } }, refusals);
+}
+
+function findDumpObstacle(spec: ServiceSpec): string | undefined {
+  if (labelValue(spec, 'ruche.backup.command') !== undefined) return undefined;
+  const database = databaseOf(spec);
+  if (database === undefined)
+    return 'needs a recognized PostgreSQL, MariaDB or MySQL server; use ruche.backup.command instead';
+  const environment = database.name === 'PostgreSQL' ? [] : (spec.TaskTemplate?.ContainerSpec?.Env ?? []);
+  const [variable] = environment.flatMap((entry) => UNKNOWN_ROOT_PASSWORD.exec(entry)?.[0] ?? []);
+  if (variable === undefined) return undefined;
+  return `needs the password of root to save the accounts; replace ${variable} with MYSQL_ROOT_PASSWORD and that password, or use ruche.backup.command instead`;
 }
 
 function refuseScratchData(spec: ServiceSpec, image: ImagePaths | undefined): Finding[] {
