@@ -3,6 +3,7 @@ import { appendFile, mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { hostPaths } from '../../../src/lab/index.ts';
 import { commandsOn, requiresRestic } from '../../support/backups.ts';
 import { waitFor } from '../../support/command.ts';
 import { requiresMicromamba } from '../../support/conda.ts';
@@ -153,9 +154,9 @@ describe('a recognized database', {
     }
 
     test('has a dump that is refused if a host path was written after it, and the advice works', async () => {
-      const path = join(directory, 'data');
+      const path = join(hostPaths(swarm.lab, { name: 'node1' }).srv, 'plain');
       await mkdir(path);
-      await deploy(path);
+      await deploy('/srv/plain');
       await append('first');
       await ruche('scale plain_db=0');
       await expect(ruche('backup now plain_db')).rejects.toThrow('ruche backup now plain_db --dump');
@@ -164,7 +165,7 @@ describe('a recognized database', {
       await deploy('first');
       await expect(restore('first')).rejects.toThrow('"ruche scale plain_db=0" and "ruche backup now plain_db --dump"');
 
-      await deploy(path);
+      await deploy('/srv/plain');
       await ruche('scale plain_db=0');
       await ruche('backup now plain_db --dump');
       await deploy('second');
