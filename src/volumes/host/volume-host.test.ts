@@ -325,7 +325,12 @@ describe('the I/O of a move', { ...skipUnless(canMove, 'requires root and rsync'
       runLocally(request, input, signal) {
         if (request.operation === 'prepare' || request.operation === 'fetch' || request.operation === 'compare-files')
           return expect.unreachable();
-        if (isSnapshotRequest(request) || isStandbyRequest(request) || isUpgradeRequest(request) || request.operation === 'dump-stopped')
+        if (
+          isSnapshotRequest(request) ||
+          isStandbyRequest(request) ||
+          isUpgradeRequest(request) ||
+          request.operation === 'dump-stopped'
+        )
           return expect.unreachable();
         if (request.operation === 'ulimits') return expect.unreachable();
         if (request.operation === 'send') passes.push(request.pass);
