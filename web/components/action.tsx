@@ -1,5 +1,5 @@
 import { useMutation } from '@tanstack/react-query';
-import { createContext, type ReactNode, use, useEffect, useId, useRef, useState } from 'react';
+import { createContext, type ReactNode, type SyntheticEvent, use, useEffect, useId, useRef, useState } from 'react';
 import { createPortal } from 'react-dom';
 import { ConnectionError } from '../data/api.ts';
 import { useCluster } from '../data/cluster.ts';
@@ -28,8 +28,10 @@ export function Dialog({
     element?.showModal();
   });
   const close = () => dialog.current?.close();
+  // React passes the event of a nested dialog on to this one, whose result the user may not have read yet.
+  const onOwnClose = ({ target }: SyntheticEvent) => target === dialog.current && onClose();
   return createPortal(
-    <dialog ref={show} className={kind} closedby={kind && 'any'} aria-label={title} onClose={onClose}>
+    <dialog ref={show} className={kind} closedby={kind && 'any'} aria-label={title} onClose={onOwnClose}>
       {kind === undefined && <h2>{title}</h2>}
       <CloseContext value={close}>{children}</CloseContext>
       <button type="button" className="quiet close" aria-label="Close" onClick={close}>

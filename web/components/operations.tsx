@@ -2,15 +2,17 @@
 
 import { use, useState } from 'react';
 import { Link, useLocation } from 'wouter';
+import { useHistoryState } from 'wouter/use-browser-location';
 import { describeFailure } from '../../src/contract/wording/stacks.ts';
 import { COMMAND, commandLine } from '../../src/model/commands/names.ts';
 import { refresh, send, useApi, v1 } from '../data/api.ts';
-import { count, sentence } from '../data/format.ts';
+import { count, dateTime, sentence } from '../data/format.ts';
 import { denial } from '../data/session.ts';
 import { isInProgress, STACKS, stackHref } from '../data/stacks.ts';
 import type { OperationStatus, ServiceSummary } from '../data/types.ts';
+import { useProtection } from '../data/volumes.ts';
 import { Action, CloseContext, Confirm } from './action.tsx';
-import { Ago, Card, Loading, Notice, useNow } from './basics.tsx';
+import { Ago, Card, Loading, NotFound, Notice, Page, useNow } from './basics.tsx';
 import { ProgressFooter } from './data-actions.tsx';
 import { ProgressTable } from './deployments.tsx';
 import { Checkbox } from './fields.tsx';
@@ -36,7 +38,7 @@ export function OperationResult({ id }: { id: number }) {
   );
 }
 
-/** Shows the operations that a stack is busy with, whoever has started them, or else the result of the last one. */
+/** Shows all running operations of a stack, or else the result of the last one. */
 export function StackOperations({ stack }: { stack: string }) {
   const { data = [] } = useApi(v1('GET /operations', { query: { stack } }), { everyMs: LIST_MS });
   const now = useNow(60_000);
@@ -132,14 +134,26 @@ export function RemoveStack({ name }: { name: string }) {
   );
 }
 
+/** Marks the history entry of the page that follows a removal. */
+const REMOVAL_STATE = 'removal';
+
+function describeRemains(hasData: boolean, removesVolumes: boolean): string {
+  if (!hasData)
+    return 'If the stack has no volumes, its secrets, configs and Compose files are deleted, and it cannot be brought back.';
+  return removesVolumes
+    ? 'The volumes go to the trash for seven days, with the secrets and the variables.'
+    : 'The volumes stay, with the secrets and the variables.';
+}
+
 function RemovalForm({ name }: { name: string }) {
   const [volumes, setVolumes] = useState(false);
   const [, navigate] = useLocation();
   const run = async () => {
     await send(v1('DELETE /stacks/{name}', { name, query: { volumes } }));
     refresh(STACKS)();
-    navigate(`${stackHref(name)}/deployments`);
+    navigate(`${stackHref(name)}/deployments`, { state: REMOVAL_STATE });
   };
+  const hasData = useProtection().data?.Volumes.some(({ Stack }) => Stack === name);
   return (
     <Confirm
       verb="Remove"
@@ -147,13 +161,27 @@ function RemovalForm({ name }: { name: string }) {
       command={commandLine(COMMAND.stackRm, volumes && '--volumes', name)}
       run={run}
     >
-      {volumes
-        ? 'All services stop. The volumes go to the trash for seven days, with the secrets and the variables.'
-        : 'All services stop. The volumes stay, with the secrets and the variables.'}
+      All services stop. {hasData !== undefined && describeRemains(hasData, volumes)}
       {!denial.privilege('containers') && (
         <Checkbox label="Also remove the volumes" checked={volumes} onChange={setVolumes} />
       )}
     </Confirm>
+  );
+}
+
+/** The page of a stack that the cluster does not list. It shows the result of a removal, if there was one. */
+export function MissingStack({ name }: { name: string }) {
+  const { data, error } = useApi(v1('GET /trashed-stacks'), { everyMs: LIST_MS });
+  const followsRemoval = useHistoryState() === REMOVAL_STATE;
+  if (data === undefined) return <Loading error={error} />;
+  const removal = data.findLast(({ Name }) => Name === name);
+  if (removal === undefined && !followsRemoval) return <NotFound what="stack" />;
+  return (
+    <Page title={name} about="Stack" actions={<BringBackStack name={name} />}>
+      <Notice tone="good">
+        The stack is removed.{removal && ` It stays in the trash until ${dateTime(removal.ExpiresAt)}.`}
+      </Notice>
+    </Page>
   );
 }
 
@@ -188,7 +216,9 @@ export function RestoreRemovedStack({ name, removedAt: RemovedAt }: { name: stri
       describe={({ Volumes, Revision, Warnings }) => ({
         steps: [
           ...Volumes.map(({ Name, Hostname }) => `Restore volume ${Name} on ${Hostname}.`),
-          ...(Revision === undefined ? [] : [`Start revision ${Revision} with its secrets and configs.`]),
+          Revision === undefined
+            ? 'Restore the variables. No service starts.'
+            : `Start revision ${Revision} with its secrets and configs.`,
         ],
         warnings: Warnings,
         losses: [],

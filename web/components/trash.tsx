@@ -3,7 +3,7 @@ import { commandOf } from '../../src/model/commands/render.ts';
 import { describeCopyOrigin, isSetAside } from '../../src/model/wording/index.ts';
 import { useApi, v1 } from '../data/api.ts';
 import { useCluster } from '../data/cluster.ts';
-import { count, dateTime } from '../data/format.ts';
+import { dateTime } from '../data/format.ts';
 import { denial } from '../data/session.ts';
 import type { BackupSnapshot } from '../data/types.ts';
 import { type Instant, LOCAL_SNAPSHOTS, RECORDS, replacedStatesOf } from '../data/volumes.ts';
@@ -71,7 +71,7 @@ export function Trash() {
       )}
       {replaced.length > 0 && <ReplacedData states={replaced} />}
       <details open={stacks.length + replaced.length === 0}>
-        <summary>{count(copies.length, 'single volume')}, with the copies on standbys</summary>
+        <summary>Copies of single volumes, including those on standbys ({copies.length})</summary>
         <Table
           // A standby's copy has the ID of its original.
           rows={copies.map((copy) => ({ ID: `${copy.NodeID}/${copy.ID}`, copy }))}

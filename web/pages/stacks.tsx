@@ -1,13 +1,13 @@
 import { Link } from 'wouter';
 import { COMMAND, commandLine } from '../../src/model/commands/names.ts';
 import { parentStackOf } from '../../src/model/stack/preview-name.ts';
-import { Ago, Badge, Blank, Card, Loading, NotFound, Page, Table, Tabs } from '../components/basics.tsx';
+import { Ago, Badge, Blank, Card, Loading, Page, Table, Tabs } from '../components/basics.tsx';
 import { DrillStack, StackClones } from '../components/clones.tsx';
 import { Deployments } from '../components/deployments.tsx';
 import { Timeline } from '../components/history.tsx';
 import { Icon } from '../components/icon.tsx';
 import { Logs, Tasks } from '../components/objects.tsx';
-import { BringBackStack, RemoveStack, RestartStack, StackOperations } from '../components/operations.tsx';
+import { BringBackStack, MissingStack, RemoveStack, RestartStack, StackOperations } from '../components/operations.tsx';
 import { DataCard } from '../components/protection.tsx';
 import { Findings } from '../components/remedies.tsx';
 import { Traffic } from '../components/traffic.tsx';
@@ -67,7 +67,7 @@ export function StackPage({ name, tab }: { name: string; tab: string | undefined
   const summary = summaries?.find(({ Name }) => isNamed(Name));
   // The feed still shows the services while the cluster has no leader, and a removed stack has only its summary.
   const stack = cluster.stacks.find(isNamed) ?? summary?.Name;
-  if (stack === undefined) return summaries === undefined ? <Loading error={error} /> : <NotFound what="stack" />;
+  if (stack === undefined) return summaries === undefined ? <Loading error={error} /> : <MissingStack name={name} />;
   const services = cluster.services.filter(({ Stack }) => Stack === stack);
   const latest = summary?.Latest;
   const noDeployments = (

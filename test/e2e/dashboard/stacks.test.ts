@@ -306,6 +306,7 @@ describe('the stack pages', { timeout: TEST_TIMEOUT_MS }, () => {
     await admin.locator('dialog [type=submit]').click();
     const trashed = () => fetchApi<unknown[]>(swarm.socketOf('node1'), '/ruche/v1/trashed-stacks');
     await expect.poll(trashed, { timeout: WAIT_MS }).toHaveLength(1);
+    await see('It stays in the trash until', admin);
 
     await load(admin, `${endpoint}/ui/volumes`);
     await button('Bring back the stack notes', admin).click();
