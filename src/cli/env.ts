@@ -3,7 +3,7 @@ import { posix } from 'node:path';
 import type { Command } from 'commander';
 import { fetchApi } from '../client/index.ts';
 import { describeVariableUpdate, GENERATED_PASSWORD_BYTES, type RequestOf, v1 } from '../contract/index.ts';
-import { COMMAND } from '../model/index.ts';
+import { COMMAND, quoteCommand } from '../model/index.ts';
 import { resolveDaemon, withConnection } from './connection.ts';
 import { copyOfVariables } from './env-copy.ts';
 import type { RedeployFlags } from './env-deploy.ts';
@@ -27,12 +27,12 @@ export function registerEnv(program: Command): void {
     );
   const change = (name: string) =>
     subcommand(name)
-      .option('--deploy', "Deploy the change at once, with the running revision's Compose files, images and secrets")
+      .option('--deploy', 'Deploy this change now, and leave everything else as it runs')
       .option('-y, --yes', 'With --deploy, apply the plan without a prompt')
       .option('-d, --detach', 'With --deploy, return as soon as the deployment has started')
       .option(
         '--trust <user>',
-        "With --deploy, let this user's files and variables run with privileges that they lack (repeatable)",
+        "With --deploy, let this user's files and variables run with privileges that they do not have (repeatable)",
         collect,
       )
       .hook('preAction', (command) => checkDeployFlags(command.opts()));
@@ -77,6 +77,21 @@ export function registerEnv(program: Command): void {
     .description('Set all variables of a file, and keep the others')
     .argument('<file>', 'File in the format of .env, or - for standard input')
     .action(importFile);
+
+  subcommand('deploy')
+    .description('Deploy all changes of variables that are not deployed, and leave everything else as it runs')
+    .option('--dry-run', 'Print the plan, and change nothing')
+    .option('-y, --yes', 'Apply the plan without a prompt')
+    .option('-d, --detach', 'Return as soon as the deployment has started')
+    .option(
+      '--trust <user>',
+      "Let this user's files and variables run with privileges that they do not have (repeatable)",
+      collect,
+    )
+    .action(async (flags: EnvFlags) => {
+      const { deployVariables } = await import('./env-deploy.ts');
+      await deployVariables(await resolveDaemon(flags), await stackOf(flags), undefined, flags);
+    });
 
   subcommand('copy')
     .description('Copy the stored variables of another stack')
@@ -171,13 +186,15 @@ async function update(name: string, body: Update, flags: EnvFlags): Promise<void
   const result = await fetchApi(daemon, request);
   printPlain(...describeVariableUpdate(name, body, result));
   if (!flags.deploy && result.Changed.length > 0)
-    printPlain(`The change takes effect with the next "${COMMAND.deploy}". To apply one at once, add --deploy.`);
+    printPlain(
+      `The change takes effect with the next "${COMMAND.deploy}". To apply it now, run ${quoteCommand({ Kind: 'apply-variables', Stack: name })}.`,
+    );
   for (const warning of result.Warnings) printNote(`Warning: ${warning}`);
   if (!flags.deploy) return;
   // The Compose loader would slow down the start of every other command.
-  const { redeploy } = await import('./env-deploy.ts');
+  const { deployVariables } = await import('./env-deploy.ts');
   const named = body.Variables.map(({ Name }) => Name);
-  await redeploy(daemon, name, named, flags).catch((error: unknown) => {
+  await deployVariables(daemon, name, named, flags).catch((error: unknown) => {
     printNote('The change of the variables stays stored for the next deployment.');
     throw error;
   });

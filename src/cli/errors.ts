@@ -499,6 +499,11 @@ export const cliError = defineErrors({
     message: ({ service, entry, reason }: { service: string; entry: string; reason: string }) =>
       `service ${service} cannot write its build cache to ${entry}: ${reason}`,
   },
+  'stack-unknown': {
+    kind: 'notFound',
+    message: ({ name }: { name: string }) =>
+      `there is no stack ${name}; to list the stacks, run: ${commandOf({ Kind: 'list-stacks' })}`,
+  },
   'stack-service-unknown': {
     kind: 'invalid',
     message: ({ name, known }: { name: string; known: string }) =>

@@ -187,6 +187,7 @@ export {
   describeVariableState,
   describeVariableUpdate,
   GENERATED_PASSWORD_BYTES,
+  isPending,
   VARIABLE_SOURCES,
   writtenValues,
 } from './wording/variables.ts';

@@ -23,7 +23,7 @@ export function stackChangeRequest(
   return v1('POST /stacks/{name}/rollback', { name, query, body });
 }
 
-/** A manager refuses a release that still asks for its rehearsal. */
+/** A manager refuses a release that still requires a rehearsal. */
 export function withoutRehearsal(change: StackChange): StackChange {
   if (change.action !== 'deploy') return change;
   const { Rehearse: _done, ...body } = change.body;

@@ -381,10 +381,11 @@ const variableSchema = named(
       'The sources that have a value. The first one wins. A `copy` is a stored variable that version 0.5 took from `.env`, and `kept` is the deployed `.env`.',
     ),
     State: Type.Optional(oneOf('changed', 'removed', 'deployed', 'unused')),
+    WasRolledBack: Type.Optional(flag('The change was deployed, and then rolled back.')),
     OverriddenIn: Type.Optional(list(text(), 'The services in which an update outside a deployment has changed it.')),
     UpdatedAt: Type.Optional(time()),
   },
-  'The states `changed` and `removed` await a deployment. A variable that only the deployed `.env` has lacks a state and a time.',
+  'The states `changed` and `removed` await a deployment. A variable that is only in the deployed `.env` has no state and no time.',
 );
 export type ListedVariable = Type.Static<typeof variableSchema>;
 

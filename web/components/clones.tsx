@@ -55,7 +55,7 @@ export function CancelClone({ clone: { Name, Purpose, EndedAt } }: { clone: Clon
   );
 }
 
-/** Shows the latest rehearsal and the latest drill of a stack, whoever has started them. */
+/** Shows the latest rehearsal and the latest drill of a stack, from any client. */
 export function StackClones({ stack }: { stack: string }) {
   const enabled = !denial.operate(stack);
   const { data = [] } = useApi(v1('GET /clones', { query: { stack } }), { everyMs: LIST_MS, enabled });

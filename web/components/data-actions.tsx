@@ -126,7 +126,7 @@ function UndoRestore({ name, ids }: { name: string; ids: readonly string[] }) {
   const copies = ids.flatMap((id) => data.Snapshots.find(({ ID, Local }) => ID === id && !Local?.IsStandbyCopy) ?? []);
   const [first, ...others] = copies;
   if (first === undefined || copies.length < ids.length)
-    return <Notice tone="bad">The replaced data is gone, or its node does not respond.</Notice>;
+    return <Notice tone="bad">The replaced data has been deleted, or its node does not respond.</Notice>;
   return (
     <RestoreSnapshots name={name} snapshots={[first, ...others]}>
       This puts back the data from before the restore.

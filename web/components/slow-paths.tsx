@@ -3,7 +3,7 @@ import { count, milliseconds, number } from '../data/format.ts';
 import { Card, Loading, Table } from './basics.tsx';
 import { useRange } from './usage.tsx';
 
-/** Each reading searches the access logs of all ingress nodes. */
+/** Each request searches the access logs of all ingress nodes. */
 const REFRESH_MS = 60_000;
 
 export function SlowPaths({ stack: name }: { stack: string }) {

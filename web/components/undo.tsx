@@ -77,7 +77,7 @@ function RestoreStack({ stack }: { stack: string }) {
     ...(saved.error ? [`The backups cannot be listed: ${saved.error.message}`] : []),
     ...local.data.Missing.map(({ Hostname, Reason }) => `The snapshots on ${Hostname} are not listed: ${Reason}`),
   ];
-  // Someone who returns here soon after a restore most likely wants to undo it.
+  // A user who returns here soon after a restore most likely wants to undo it.
   const [newest = instants[0]] = instants.filter(
     ({ replacedAt }) => !replacedAt || Date.now() - Date.parse(replacedAt) < UNDO_MS,
   );

@@ -28,7 +28,7 @@ export interface DraftFile {
   readonly isStored?: boolean;
 }
 
-/** The options of `ruche deploy` that its messages can ask for. */
+/** The options of `ruche deploy` that its messages can recommend. */
 export interface DraftOptions {
   readonly profiles: string;
   readonly trust: string;
@@ -89,9 +89,9 @@ export async function planDraft(draft: Draft, showsValues: boolean): Promise<Pro
   return await propose(name, { ...rest, request: { ...request, ...fields } }, showsValues);
 }
 
-/** Plans the running revision with the variables as they are now. */
-export async function planVariables(name: string): Promise<Proposal> {
-  return await propose(name, redeploymentOf(name, await readDeployed(name)), false);
+/** Plans a deployment that changes only what depends on some variables. */
+export async function planVariables(name: string, variables: readonly string[]): Promise<Proposal> {
+  return await propose(name, redeploymentOf(name, await readDeployed(name), { variables }), false);
 }
 
 async function propose(name: string, redeployment: Redeployment, showsValues: boolean): Promise<Proposal> {

@@ -43,6 +43,7 @@ export function pageOf(remedy: Remedy): RemedyPage | undefined {
       return { label: 'Open the ingress', href: '/ingress' };
     case 'list-snapshots':
       return { label: 'Open the timeline', href: volumeHref(remedy.RecordID) };
+    case 'apply-variables':
     case 'list-variables':
       return { label: 'Open the variables', href: `${stackHref(remedy.Stack)}/variables` };
     case 'list-volumes':

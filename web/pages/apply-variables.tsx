@@ -5,13 +5,13 @@ import { Loading } from '../components/basics.tsx';
 import { Review } from '../components/proposal.tsx';
 import { planVariables } from '../data/compose.ts';
 
-/** Deploys the running revision's Compose files again, with the variables as they are now. */
-export default function ApplyVariables({ stack }: { stack: string }) {
+/** Gives the services the current values of some variables, and changes nothing else. */
+export default function ApplyVariables({ stack, names }: { stack: string; names: readonly string[] }) {
   const close = use(CloseContext);
   // The plan must not change while it is shown, because the button applies exactly what the user has read.
   const { data, error } = useQuery({
     queryKey: ['variable plan', useId()],
-    queryFn: () => planVariables(stack),
+    queryFn: () => planVariables(stack, names),
     staleTime: Number.POSITIVE_INFINITY,
     gcTime: 0,
   });

@@ -26,7 +26,7 @@ const drafts = new Map<string, Draft>();
 /** The last draft that this tab has deployed to each stack. */
 const submitted = new Map<string, { readonly draft: Draft; readonly revision: number }>();
 
-/** A submitted draft is used only if its revision has failed, and nobody has deployed another one since. */
+/** A submitted draft is used only if its revision has failed, and is still the latest one. */
 async function initialDraft(name: string): Promise<Draft> {
   const unfinished = drafts.get(name);
   if (unfinished !== undefined || name === '') return unfinished ?? draftOf(name);

@@ -7,6 +7,7 @@ import {
   describeVariableState,
   describeVariableUpdate,
   GENERATED_PASSWORD_BYTES,
+  isPending,
   VARIABLE_SOURCES,
   writtenValues,
 } from '../../src/contract/wording/variables.ts';
@@ -38,7 +39,9 @@ export function Variables({ stack }: { stack: string }) {
   const { data, error } = useApi(listRequest(stack), { everyMs: REFRESH_MS });
   if (data === undefined) return <Loading error={error} />;
   const shared = { denied: denial.operate(stack), outlivesButton: true };
-  const pending = data.filter((variable) => toneOf(variable) === 'warn').map(({ Name }) => Name);
+  const pending = data.filter(isPending).map(({ Name }) => Name);
+  const rolledBack = data.filter(({ WasRolledBack }) => WasRolledBack).map(({ Name }) => Name);
+  const overridden = data.filter((each) => each.OverriddenIn && !isPending(each)).map(({ Name }) => Name);
   const storedNames = data.filter(({ State }) => State !== undefined && State !== 'removed').map(({ Name }) => Name);
   const copies = describeCopies(data);
   return (
@@ -57,10 +60,27 @@ export function Variables({ stack }: { stack: string }) {
       <Failure error={error} />
       {pending.length > 0 && (
         <Notice tone="warn">
-          The services do not have the values of {formatList(pending)}.
-          <Action label="Apply the changes" subject={`to ${stack}`} kind="primary" {...shared}>
+          The changes of {formatList(pending)} are not deployed.
+          {rolledBack.length > 0 &&
+            ` Those of ${formatList(rolledBack)} were rolled back, so edit or remove them first unless you want them again.`}
+          <Action
+            label={rolledBack.length > 0 ? 'Apply despite the rollback' : 'Apply the changes'}
+            subject={`to ${stack}`}
+            kind={rolledBack.length > 0 ? undefined : 'primary'}
+            {...shared}
+          >
             <Boundary>
-              <ApplyVariables stack={stack} />
+              <ApplyVariables stack={stack} names={pending} />
+            </Boundary>
+          </Action>
+        </Notice>
+      )}
+      {overridden.length > 0 && (
+        <Notice tone="warn">
+          An update of a service has replaced the values of {formatList(overridden)}.
+          <Action label="Restore the values" subject={`in ${stack}`} {...shared}>
+            <Boundary>
+              <ApplyVariables stack={stack} names={overridden} />
             </Boundary>
           </Action>
         </Notice>

@@ -290,7 +290,7 @@ test('other content in an untracked file needs confirmation, and a rollback brin
       "site_web: PASSWORD would become empty, although the running service has a value",
       ".env is not in Git, and it differs from the deployed file in PASSWORD, MODE, REGION",
       "db.env is not in Git, and it differs from the deployed file in ZONE, HASH, OTHER",
-      "PASSWORD, MODE had a value from a file, and would now be empty or have the default",
+      "PASSWORD, MODE had a value in the running release, and would now be empty or have the default",
       "./conf: files that are not in Git are new or differ from the deployed ones: site.pem",
       "./certs: files that are not in Git are new or differ from the deployed ones: new.pem",
       "db.key is not in Git, and it differs from the deployed file",
@@ -1176,7 +1176,7 @@ test('a variable that chooses other files needs a checkout', async () => {
   await expect(applyVariables('DIR=conf', `KEY=${join(root, 'laptop/license')}`)).rejects.toThrow('needs license');
 });
 
-test('a variable that leads to an optional file or to an unused line of .env needs a checkout', async () => {
+test('a variable that selects an optional file or an unused line of .env needs a checkout', async () => {
   const web = `{image: busybox, env_file: [{path: "\${STAGE:-db}.env", required: false}], hostname: "a\${ON:+\${PERSONAL}}"}`;
   write('laptop', { 'compose.yaml': `services: {web: ${web}}`, 'other.env': 'A=1' });
   await deploy('laptop');
@@ -1197,25 +1197,102 @@ test('setting or removing a variable replaces the value of a shell, and only dep
   await applyVariables('MODE=prod');
   expect(await webEnvironment()).toEqual(['MODE=prod']);
   await deploy('ci');
-  await env('rm', '--deploy', '--detach', '--yes', 'MODE');
+  await env('rm', '--deploy', '--detach', 'MODE');
   await finish();
   expect(await webEnvironment()).toEqual(['MODE=dev']);
 });
 
-test('applying one variable makes no other change without a question', async () => {
-  const service = `{image: busybox, environment: [MODE, REGION]}`;
-  write('laptop', { 'compose.yaml': `services: {web: ${service}, db: ${service}}` });
+async function deployWebAndDb(): Promise<void> {
+  const web = `{image: busybox, environment: [MODE, REGION], command: [sleep, "\${SECONDS:-1000}"], depends_on: [db]}`;
+  write('laptop', { 'compose.yaml': `services: {web: ${web}, db: {image: busybox}}` });
   await deploy('laptop');
-  await env('set', 'REGION=south');
-  await expect(applyVariables('MODE=a')).rejects.toThrow('also applies earlier changes of REGION');
-  await applyVariables('MODE=a', '--yes');
+}
 
-  const { Spec, Version } = await api.root('GET', '/services/site_db');
-  await api.root('POST', `/services/site_db/update?version=${Version.Index}`, {
-    ...Spec,
-    Mode: { Replicated: { Replicas: 0 } },
+const specOf = async (name: string) => (await api.root('GET', `/services/site_${name}`)).Spec;
+
+async function updateManually(name: string, replicas: number, container: object = {}): Promise<void> {
+  const { Spec, Version } = await api.root('GET', `/services/site_${name}`);
+  Object.assign(Spec.TaskTemplate.ContainerSpec, container);
+  Spec.Mode.Replicated.Replicas = replicas;
+  await api.root('POST', `/services/site_${name}/update?version=${Version.Index}`, Spec);
+}
+
+test('applying one variable is refused while another one is pending, also with --yes', async () => {
+  await deployWebAndDb();
+  await env('set', 'UNUSED=1');
+  await applyVariables('MODE=a');
+  await env('set', 'REGION=south');
+  await expect(applyVariables('MODE=b', '--yes')).rejects.toThrow(/changes of REGION.*ruche env deploy --stack site/);
+  expect(await webEnvironment()).toEqual(['MODE=a', 'REGION=north']);
+  await env('deploy', '--detach', '--yes');
+  await finish();
+  expect(await webEnvironment()).toEqual(['MODE=b', 'REGION=south']);
+
+  await api.root('POST', `${STACK}/rollback`, {});
+  await finish();
+  await expect(applyVariables('MODE=c', '--yes')).rejects.toThrow('changes of REGION');
+  await applyVariables('MODE=c', 'REGION=north');
+  expect(await webEnvironment()).toEqual(['MODE=c', 'REGION=north']);
+});
+
+test('applying variables keeps manual changes, until a checkout is deployed', async () => {
+  await deployWebAndDb();
+  const { ID } = await api.root('POST', '/secrets/create', { Name: 'extra', Data: btoa('extra') });
+  const Secrets = [{ SecretID: ID, SecretName: 'extra', File: { Name: 'extra', UID: '0', GID: '0', Mode: 0o444 } }];
+  await updateManually('web', 2, { Env: ['DEBUG=1', 'MODE=production', 'REGION=west'], Secrets });
+  await updateManually('db', 0, { Image: 'busybox:hotfix' });
+  await api.root('POST', '/services/create', stackService('site_extra'));
+  const db = await specOf('db');
+  for (const mode of ['first', 'second', 'third']) {
+    await applyVariables(`MODE=${mode}`, '--yes');
+    expect((await webEnvironment()).sort()).toEqual(['DEBUG=1', `MODE=${mode}`, 'REGION=west']);
+    expect(await specOf('web')).toMatchObject({
+      Mode: { Replicated: { Replicas: 2 } },
+      TaskTemplate: { ContainerSpec: { Secrets } },
+    });
+    expect(await specOf('db')).toEqual(db);
+    expect((await specOf('extra')).Name).toBe('site_extra');
+  }
+  expect(await statusWarnings()).not.toContain('not deployed');
+  const listed = await api.root('GET', `${STACK}/variables?kept=true`);
+  expect(listed.find(({ Name }: { Name: string }) => Name === 'REGION').OverriddenIn).toEqual(['site_web']);
+  await applyVariables('REGION=north');
+  expect((await webEnvironment()).sort()).toEqual(['DEBUG=1', 'MODE=third', 'REGION=north']);
+
+  expect((await deploy('laptop', '--yes')).output).toMatch(/deploy.replicas +0 -> 1 +\(overwrites a manual change\)/);
+  await applyVariables('MODE=last');
+  expect(await webEnvironment()).toEqual(['MODE=last', 'REGION=north']);
+  expect((await specOf('db')).Mode.Replicated.Replicas).toBe(1);
+});
+
+test('manual changes that a partial deployment or a rollback has recorded stay too', async () => {
+  await deployWebAndDb();
+  await updateManually('web', 2);
+  await deploy('laptop', 'db', '--yes');
+  await applyVariables('MODE=a');
+  expect((await specOf('web')).Mode.Replicated.Replicas).toBe(2);
+
+  await updateManually('web', 3);
+  await applyVariables('SECONDS=5');
+  await api.root('POST', `${STACK}/rollback`, {});
+  await finish();
+  await applyVariables('SECONDS=7');
+  expect(await specOf('web')).toMatchObject({
+    Mode: { Replicated: { Replicas: 3 } },
+    TaskTemplate: { ContainerSpec: { Args: ['sleep', '7'] } },
   });
-  await expect(applyVariables('MODE=b')).rejects.toThrow('undoes manual changes of site_db');
+});
+
+test('applying a variable starts no service and no stack that was removed', async () => {
+  await deployWebAndDb();
+  await api.root('DELETE', '/services/site_db');
+  for (const mode of ['a', 'b']) {
+    await applyVariables(`MODE=${mode}`, '--yes');
+    expect(await webEnvironment()).toContain(`MODE=${mode}`);
+    expect(JSON.stringify(await api.root('GET', '/services'))).not.toContain('"site_db"');
+  }
+  await api.root('DELETE', '/services/site_web');
+  await expect(applyVariables('MODE=c', '--yes')).rejects.toThrow('the stack site has been removed');
 });
 
 test('a partial deployment with another .env leaves no files that would complete it', async () => {

@@ -17,6 +17,7 @@ export const examples: Readonly<Record<string, readonly string[]>> = {
     'ruche env set --generate DB_PASSWORD',
     'ruche env set API_KEY < key.txt',
   ],
+  'ruche env deploy': ['ruche env deploy', 'ruche env deploy -p shop --dry-run'],
   'ruche stack usage': ['ruche stack usage', 'ruche stack usage shop --range week'],
   'ruche env rm': ['ruche env rm MODE'],
   'ruche env import': ['ruche env import production.env'],

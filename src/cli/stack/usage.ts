@@ -1,9 +1,10 @@
-/** `ruche stack usage` prints the figures that the dashboard charts for a stack. */
+/** `ruche stack usage` prints the data that the dashboard charts for a stack. */
 import { type Command, Option } from 'commander';
 import { formatBytes, formatList, plural } from '../../base/index.ts';
 import { type DaemonAddress, fetchApi } from '../../client/index.ts';
 import { type SlowPaths, type Traffic, type VolumeUsage, v1 } from '../../contract/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from '../connection.ts';
+import { cliError } from '../errors.ts';
 import { alignColumns, printNote, printResult } from '../output.ts';
 import { requireStack } from '../project.ts';
 
@@ -16,13 +17,13 @@ export function registerUsage(stack: Command): void {
   withConnection(stack.command('usage'))
     .description('Show the response times of a stack, its slowest paths, and the growth of its volumes')
     .argument('[stack]', 'Name of the stack (default: the project in this directory)')
-    .addOption(
-      new Option('--range <range>', 'How far to look back').choices(Object.keys(WINDOW_SECONDS)).default('hour'),
-    )
+    .addOption(new Option('--range <range>', 'Period to show').choices(Object.keys(WINDOW_SECONDS)).default('hour'))
     .option('--json', 'Print all samples as JSON')
     .action(async (argument: string | undefined, flags: UsageFlags) => {
       const name = await requireStack(argument);
       const daemon = await resolveDaemon(flags);
+      const stacks = await fetchApi(daemon, v1('GET /stacks'));
+      if (!stacks.some(({ Name }) => Name === name)) throw cliError('stack-unknown', { name });
       const query = { window: WINDOW_SECONDS[flags.range] };
       const [Traffic, SlowPaths, Volumes] = await Promise.all([
         fetchApi(daemon, v1('GET /stacks/{name}/traffic', { name, query })),
@@ -33,7 +34,7 @@ export function registerUsage(stack: Command): void {
       printResult(flags, { Traffic, SlowPaths, Volumes }, ...lines);
       const missing = [Traffic, ...Volumes].flatMap(({ Missing }) => Missing.map(({ Error: reason }) => reason));
       const problems = new Set([...missing, ...SlowPaths.Problems]);
-      if (problems.size > 0) printNote(`Warning: the figures may be incomplete: ${formatList([...problems])}`);
+      if (problems.size > 0) printNote(`Warning: the data may be incomplete: ${formatList([...problems])}`);
     });
 }
 

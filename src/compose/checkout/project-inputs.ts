@@ -30,7 +30,7 @@ type DirectoryRecord = NonNullable<CheckoutRecord['Directories']>[string];
 
 /**
  * The inputs of the comparison, and what the steps for variables, single files and directories have found. A subclass
- * says where the files are: in a checkout, or in the cluster.
+ * determines where the files are: in a checkout, or in the cluster.
  */
 export abstract class ProjectInputs {
   readonly stack: string;
@@ -88,7 +88,7 @@ export abstract class ProjectInputs {
   /** Reports whether this client has a file. */
   protected abstract exists(path: string): boolean;
 
-  /** Reports whether every checkout has the file that a path leads to, because Git tracks it. */
+  /** Reports whether every checkout has the file that a path resolves to, because Git tracks it. */
   abstract tracks(path: string): boolean;
 
   absolute(path: string): string {
@@ -107,7 +107,7 @@ export abstract class ProjectInputs {
     return authors.filter((name) => !this.#trustedUsers.includes(name));
   }
 
-  /** Reports whether the user has asked not to keep a deployed file. */
+  /** Reports whether the user has chosen not to keep a deployed file. */
   removes(path: string): boolean {
     return this.#removals.some((removal) => isWithinPath(this.absolute(path), removal));
   }

@@ -33,6 +33,11 @@ export interface ProjectEdits {
   readonly addedFiles: ReadonlyMap<string, MemoryFile>;
 }
 
+/** What differs from the running revision: the Compose files, or only some variables. */
+type RedeploymentChange =
+  | { readonly edits: ProjectEdits; readonly variables?: undefined }
+  | { readonly edits?: undefined; readonly variables: readonly string[] };
+
 export interface Redeployment {
   readonly request: StackRequest;
   /** The notes of the translation. */
@@ -44,7 +49,7 @@ export interface Redeployment {
 }
 
 /**
- * Without edits, only the variables can have changed, and each service keeps its image even if the tag has moved.
+ * For a change of variables, each service keeps its manual changes, and its image even if the tag has moved.
  *
  * @throws {RucheError} `compose-files-not-stored`, `compose-rejected`, or `compose-needs-checkout` if the change needs
  *   a build or files that the cluster does not have.
@@ -52,7 +57,7 @@ export interface Redeployment {
 export function redeploymentOf(
   name: string,
   deployed: DeployedCheckout,
-  { edits, ...flags }: CheckoutFlags & { readonly edits?: ProjectEdits } = {},
+  { edits, variables, ...flags }: CheckoutFlags & RedeploymentChange,
 ): Redeployment {
   const running = deployed.Record?.Project;
   const stored = edits === undefined ? running : withEdits(running ?? { IsPasted: true }, edits);
@@ -61,7 +66,7 @@ export function redeploymentOf(
 
   const request = inputs.loadRequest();
   const loadedFiles = new RecordedFiles(request.files);
-  /** A file that the cluster lacks may be the cause of an error, but also of another result. */
+  /** A file that is missing in the cluster can cause an error, but it can also change the result silently. */
   const checked = <T>(step: () => T): T => {
     try {
       return step();
@@ -71,7 +76,7 @@ export function redeploymentOf(
   };
   const project = checked(() => loadProject({ ...request, files: loadedFiles }));
   if (edits === undefined) requireKnownVariables(inputs, project);
-  compareVariables(inputs, project.variableUsage, request.variables);
+  compareVariables(inputs, project.variableUsage, request.variables, variables);
   warnOfShadowedVariables(inputs, project);
   const files = new RecordedFiles(inputs.translationFiles());
   const translated = checked(() => inputs.translate(project, files));
@@ -88,6 +93,7 @@ export function redeploymentOf(
     request: {
       ...stackRequestOf(edits === undefined ? withPinnedImages(sent) : sent),
       ...inputs.requestFields(sent.unselected !== undefined, edits ? [] : record?.Notes, absolutePaths),
+      ...(variables && { AppliedVariables: variables }),
       ...(reusesProject && { KeptProject: true }),
       ...(flags.trust?.length && { TrustedUsers: flags.trust }),
       ...(Source && { Source: edits === undefined ? Source : { ...Source, IsDirty: true } }),

@@ -19,7 +19,7 @@ export const WITHHELD_VALUE = 'withheld-value-of-the-shell';
 export class StoredInputs extends ProjectInputs {
   readonly stored: StoredProject;
   readonly added: ProjectFiles;
-  /** The paths that were looked for, and that are neither stored nor added. */
+  /** The paths that the translation has checked, and that are neither stored nor added. */
   readonly missingPaths = new Set<string>();
   readonly #texts: ProjectFiles;
 

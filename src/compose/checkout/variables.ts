@@ -67,11 +67,13 @@ function replacedDotenvLines(checkout: ProjectInputs): UntrustedValue[] {
  * Records the variables that a project has taken from files, and finds the changes that need confirmation.
  *
  * @param shell The environment of the command, which is not remembered.
+ * @param named The variables that the user has changed or removed for this deployment, which need no confirmation.
  */
 export function compareVariables(
   checkout: ProjectInputs,
   usage: VariableUsage,
   shell: ReadonlyMap<string, string>,
+  named: readonly string[] = [],
 ): void {
   const deployed = deployedFiles(checkout);
   const stored = storedVariables(checkout);
@@ -102,7 +104,7 @@ export function compareVariables(
     if (kind === 'service') requireCompleteFile(checkout, path);
   }
   keepReplacedDotenv(checkout, usage);
-  compareSuppliedVariables(checkout, usage, shell);
+  compareSuppliedVariables(checkout, usage, shell, named);
   recordStoredVariables(checkout, usage);
   if (usage.unseen.length > 0)
     checkout.warnings.add(
@@ -204,6 +206,7 @@ function compareSuppliedVariables(
   checkout: ProjectInputs,
   { files, lookups }: VariableUsage,
   shell: ReadonlyMap<string, string>,
+  named: readonly string[],
 ): void {
   const before = new Set(checkout.deployed.Record?.SuppliedVariables);
   const mayMissFile = checkout.deployed.Record === undefined && !files.has(checkout.absolute('.env'));
@@ -211,11 +214,13 @@ function compareSuppliedVariables(
   for (const name of before) if (!lookups.has(name)) checkout.suppliedVariables.add(name);
   for (const [name, hasValue] of lookups) {
     if (hasValue && (before.has(name) || !shell.has(name))) checkout.suppliedVariables.add(name);
-    if (!hasValue && before.has(name)) lost.push(name);
+    if (!hasValue && before.has(name) && !named.includes(name)) lost.push(name);
     if (!hasValue && mayMissFile && !name.startsWith('COMPOSE_')) checkout.unverifiedVariables.add(name);
   }
   if (lost.length > 0)
-    checkout.risks.add(`${formatList(lost)} had a value from a file, and would now be empty or have the default`);
+    checkout.risks.add(
+      `${formatList(lost)} had a value in the running release, and would now be empty or have the default`,
+    );
 }
 
 function deployedFiles({ deployed }: ProjectInputs): Map<string, Lines> {

@@ -17,10 +17,15 @@ const VARIABLE_STATES = {
   unused: 'unused',
 } as const;
 
-/** Returns whether the services have the value of a variable, or `undefined` if there is nothing to say. */
-export function describeVariableState({ State, OverriddenIn }: Pick<ListedVariable, 'State' | 'OverriddenIn'>) {
-  const isPending = State === 'changed' || State === 'removed';
-  if (OverriddenIn !== undefined && !isPending) return `changed by hand in ${formatList(OverriddenIn)}`;
+/** Reports whether the change or the removal of a variable awaits a deployment. */
+export function isPending({ State }: Pick<ListedVariable, 'State'>): boolean {
+  return State === 'changed' || State === 'removed';
+}
+
+/** Returns whether the services have the value of a variable, or `undefined` if it has no state. */
+export function describeVariableState(variable: Pick<ListedVariable, 'State' | 'OverriddenIn'>) {
+  const { State, OverriddenIn } = variable;
+  if (OverriddenIn !== undefined && !isPending(variable)) return `changed manually in ${formatList(OverriddenIn)}`;
   return State && VARIABLE_STATES[State];
 }
 

@@ -133,6 +133,7 @@ export const remedySchema = Type.Union(
         'cancel-deployment',
         'cancel-drill',
         'drill-backup',
+        'apply-variables',
         'remove-stack',
         'trash-stack',
       ),

@@ -141,6 +141,7 @@ const commands: { readonly [Kind in Remedy['Kind']]: (remedy: Remedy & { Kind: K
     ),
   'remove-image': ({ Stack, Image }) => line('ruche image rm', ...option('--stack', Stack), Image),
   'store-registry-login': ({ Stack, Registry }) => line('ruche registry login', ...option('--stack', Stack), Registry),
+  'apply-variables': ({ Stack }) => line('ruche env deploy', ...option('--stack', Stack)),
   'set-variable': ({ Name }) => line('ruche env set', Name),
   'remove-variable': ({ Name }) => line('ruche env rm', Name),
   'rotate-config': ({ Name }) => line('ruche config rotate', Name, 'FILE'),

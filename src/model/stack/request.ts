@@ -106,6 +106,11 @@ export const stackRequestSchema = struct('ruche.StackRequest', {
   KeptImages: list(string()),
   /** Whether the request was translated from the Compose files that `BaseRevision` has stored. */
   KeptProject: bool(),
+  /**
+   * Limits the deployment to the effects of these variables, so the manual changes of the stack stay. The request fails if
+   * it would apply the change of another variable too.
+   */
+  AppliedVariables: pointer(list(string())),
   /** The generation of the stack's variables that the client has read, and those that the project uses. It must still be current. */
   Variables: pointer(
     struct('ruche.UsedVariables', {

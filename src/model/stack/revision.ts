@@ -59,6 +59,8 @@ export interface RevisionInputs {
   readonly VariablesWithValues?: readonly string[];
   /** By the name of the service. A service has no entry if a client or manager before version 0.6 has deployed it. */
   readonly VariableFields?: Readonly<Record<string, VariableFields>>;
+  /** What the stored Compose files gave for each service that has manual changes in this revision, or was removed manually. */
+  readonly DeclaredSpecs?: Readonly<Record<string, ServiceSpec>>;
 }
 
 /** Everything that a revision runs. It contains registry credentials and variables, so clients must not receive it as it is. */

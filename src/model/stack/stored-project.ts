@@ -54,9 +54,9 @@ export const storedProjectSchema = struct('ruche.StoredProject', {
   Values: map(string()),
   /** The attributes of the files and directories that the translation has found. */
   Files: map(storedFileSchema),
-  /** The paths that a translation of this project looks for in vain. Only a checkout knows whether any other path exists. */
+  /** The paths that a translation of this project checks, and that do not exist. Any other path may exist in a checkout. */
   MissingPaths: list(string()),
-  /** The variables that it looks up. Only a checkout knows whether `.env` has any other one. */
+  /** The variables that the translation reads. The `.env` of a checkout may define others. */
   VariableNames: list(string()),
   /** The path of the file of each secret and config, by its `payloadKey`. */
   Payloads: map(string()),

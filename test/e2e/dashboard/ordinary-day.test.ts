@@ -145,7 +145,7 @@ describe('the ordinary day', { ...requiresBtrfs, timeout: TEST_TIMEOUT_MS }, () 
     await rm(root, { recursive: true, force: true });
   }, TEST_TIMEOUT_MS);
 
-  test('an empty page leads to the editor, which keeps a pasted .env', async () => {
+  test('an empty page links to the editor, which keeps a pasted .env', async () => {
     await page.getByRole('link', { name: 'Deploy a Compose file' }).click();
     await page.getByLabel('Compose file').fill(BLOG);
     await button(page, 'Add a file').click();
@@ -203,14 +203,30 @@ describe('the ordinary day', { ...requiresBtrfs, timeout: TEST_TIMEOUT_MS }, () 
     expect(await stateOfWeb()).toBe('prod v7-edited built welcomefirst key');
   });
 
-  test('a variable that was changed by hand is shown, and the audit log finds a deployment by its service', async () => {
+  test('a variable that was changed manually is shown, and the audit log finds a deployment by its service', async () => {
     await docker('service update -q --env-add MODE=debug shop_web');
     await open('/stacks/shop/variables');
-    await see(page, 'Changed by hand in shop_web');
+    await see(page, 'Changed manually in shop_web');
     for (const object of ['shop_web', 'shop_']) {
       await open(`/audit?user=olga&object=${object}`, admin);
       await see(admin, /revision=4.*services=shop_web/);
     }
+  });
+
+  test('applying and restoring variables keeps the other manual changes', async () => {
+    await docker('service update -q --env-add EXTRA=1 shop_files');
+    await ruche('env set -p shop RELEASE=v8');
+    await button(page, 'Apply the changes to shop').click();
+    await button(dialog(), /^Deploy revision/).click();
+    await see(page, /^Revision \d+ was deployed/);
+    expect(await stateOfWeb()).toBe('debug v8-edited built welcomefirst key');
+
+    await open('/stacks/shop/variables');
+    await button(page, 'Restore the values in shop').click();
+    await button(dialog(), /^Deploy revision/).click();
+    await see(page, /^Revision \d+ was deployed/);
+    expect(await stateOfWeb()).toBe('prod v8-edited built welcomefirst key');
+    expect(await inside('files', 'echo $EXTRA')).toBe('1');
   });
 
   test('the page of a stack has its response times, its slowest paths and a link to its port', async () => {
@@ -222,6 +238,7 @@ describe('the ordinary day', { ...requiresBtrfs, timeout: TEST_TIMEOUT_MS }, () 
       .poll(() => ruche('stack usage shop'), { timeout: WAIT_MS })
       .toMatch(/99TH\nGET shop.test\/cgi-bin\/slow\/\* +2 /);
     await expect.poll(() => ruche('stack usage shop --range week'), { timeout: WAIT_MS }).toMatch(/^[3-5] requests/);
+    await expect(ruche('stack usage nosuch')).rejects.toThrow('there is no stack nosuch');
     await open('/stacks/shop');
     await see(page.getByRole('row').filter({ hasText: 'GET shop.test/cgi-bin/slow/*' }), /^\d{3,} ms$/);
     await page.getByRole('heading', { name: 'Median response time' }).waitFor();
@@ -301,6 +318,8 @@ describe('the ordinary day', { ...requiresBtrfs, timeout: TEST_TIMEOUT_MS }, () 
     expect(await fetchApi(socket(), v1('GET /volume-operations'))).toHaveLength(1);
 
     await button(dialog(), 'Undo the restore').click();
+    await button(dialog(), 'Cancel').click();
+    await button(dialog(), 'Undo the restore').click();
     await confirmRestore('shop');
     expect(await rows()).toEqual(['new', 'new']);
 
@@ -326,7 +345,7 @@ describe('the ordinary day', { ...requiresBtrfs, timeout: TEST_TIMEOUT_MS }, () 
     expect(await rows()).toEqual(['new', 'new']);
   });
 
-  test('a release whose file asks for it is rehearsed first, and a drill tests the backup', async () => {
+  test('a release whose file requires it is rehearsed first, and a drill tests the backup', async () => {
     const withJob = (command: string) =>
       SHOP.replace('snapshots: 24h', 'snapshots: 24h, rehearse: true').replace(
         'services:',
@@ -342,6 +361,9 @@ describe('the ordinary day', { ...requiresBtrfs, timeout: TEST_TIMEOUT_MS }, () 
     await see(page.locator('pre'), /^The job shop_migrate failed.*\s+no such column/m);
     await see(page, 'has not passed its rehearsal');
     await checkView(page, 'rehearsal');
+    await button(page, /^Deploy revision/).click();
+    await see(page, 'The rehearsal is in progress');
+    await see(page, 'The rehearsal failed');
     expect(await docker('service ls')).not.toContain('shop_migrate');
 
     await editor.fill(withJob('true'));
@@ -414,6 +436,32 @@ describe('the ordinary day', { ...requiresBtrfs, timeout: TEST_TIMEOUT_MS }, () 
     await see(page, 'The stack is removed');
     await open('/stacks/blog/logs');
     await see(page, 'The stack has no services, so it has no logs to follow.');
+  });
+
+  test('the trash brings back a stack whose volumes have stayed', async () => {
+    await open('/volumes');
+    await button(page, 'Bring back the stack blog').click();
+    await see(dialog(), 'Start revision 2');
+    await checkView(page, 'bring-back');
+    await button(dialog(), 'Restore').click();
+    await expect.poll(() => docker('service ls'), { timeout: WAIT_MS }).toMatch(/blog_web +replicated +1\/1/);
+  });
+
+  test('a rolled-back variable is marked, and a stack without data shows the result of its removal', async () => {
+    await open('/deploy', admin);
+    const app = `{image: busybox, pull_policy: never, command: [sleep, "\${NAP:-1d}"], stop_signal: SIGKILL}`;
+    await admin.getByLabel('Compose file').fill(`name: tool\nservices: {app: ${app}}`);
+    await deployDraft(1, admin);
+    await expect(ruche('env set -p tool --deploy NAP=never')).rejects.toThrow('back at revision 1');
+    await open('/stacks/tool/variables', admin);
+    await button(admin, 'Remove the stack tool').click();
+    await see(dialog(admin), 'it cannot be brought back');
+    await dialog(admin).getByRole('textbox').fill('tool');
+    await button(dialog(admin), 'Remove').click();
+    await expect.poll(() => ruche('stack ls'), { timeout: WAIT_MS }).not.toContain('tool');
+    await admin.getByRole('link', { name: 'Variables' }).waitFor({ state: 'detached' });
+    await see(admin, 'The stack is removed.');
+    await checkView(admin, 'removed');
   });
 
   test('protected services are shown as stopped without a quorum', async () => {

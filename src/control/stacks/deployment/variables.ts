@@ -26,7 +26,7 @@ import { itemsOf, trashedStacks } from '../../volumes/records/index.ts';
 import { recordedAuthors, usedStoredVariable, variableKey } from './plan/checkout/input-authors.ts';
 import { currentVariables, DOTENV, isNewerThan } from './plan/checkout/kept-variables.ts';
 import { invalidStack } from './revisions/errors.ts';
-import { baseRevision, latestRecord, servicesOfStack } from './revisions/lookup.ts';
+import { baseRevision, contentOf, latestRecord, servicesOfStack } from './revisions/lookup.ts';
 import { stackVolumeLocations } from './revisions/stack-volumes.ts';
 
 /** The names that a `.env` file can have. */
@@ -266,6 +266,8 @@ function isCopy({ Generation }: StackVariable): boolean {
 interface VariableStatus extends StackVariable {
   /** The first two await a deployment. A variable is `unused` if the running revision does not need it, or has overridden it. */
   readonly State: 'changed' | 'removed' | 'deployed' | 'unused';
+  /** Whether a revision that no longer runs has already deployed this change. */
+  readonly WasRolledBack: boolean;
 }
 
 /** Returns the stored variables of a stack, and the removals that are newer than its running revision. */
@@ -295,9 +297,16 @@ export function variableStatuses(view: View, stack: string): VariableStatus[] {
   const latest = record && latestRecord(record);
   const isMixed = latest !== undefined && latest.State !== 'succeeded' && latest.State !== 'rolled-back';
   const mayRun = (name: string) => isMixed || dotenv.has(name) || usedStoredVariable(used, name);
+  const wasRolledBack = (variable: StackVariable) =>
+    record !== undefined &&
+    isNewerThan(base, variable) &&
+    record.History.some(
+      ({ Number: number, State }) =>
+        (State === 'rolled-back' || State === 'succeeded') && !isNewerThan(contentOf(view, record, number), variable),
+    );
   return currentVariables(stored, base)
     .filter(({ Name, Value }) => Value !== undefined || mayRun(Name))
-    .map((variable) => ({ ...variable, State: stateOf(variable) }));
+    .map((variable) => ({ ...variable, State: stateOf(variable), WasRolledBack: wasRolledBack(variable) }));
 }
 
 /** The places in the cluster that can have a value for a variable. A `copy` is a stored variable that version 0.5 took from `.env`. */

@@ -2,6 +2,7 @@
  * Lists the steps that plan a deployment. A group is a set of services that must run on one node, with their volumes
  * there.
  */
+import { withManualChanges } from './checkout/applied-variables.ts';
 import { withAuthors } from './checkout/input-authors.ts';
 import { withUpdatedDotenv } from './checkout/kept-variables.ts';
 import { withIpv6Choice } from './effects/ipv6-clients.ts';
@@ -39,7 +40,7 @@ export interface PlanStep {
  * The order matters. Anonymous volumes must have names before anything looks for their data. The records of existing volumes
  * must be there before services are colocated, because a group goes to the node that has its data. Standbys cover the groups
  * that colocation has formed. Compose's startup labels are added only to services that change, so that step must see all other
- * changes to the specs.
+ * changes to the specs. Manual changes are merged last, because they are found by a comparison with completely planned specs.
  */
 export const PLAN_STEPS: readonly PlanStep[] = [
   { name: 'name-anonymous-volumes', run: nameAnonymousVolumes },
@@ -85,6 +86,7 @@ export const PLAN_STEPS: readonly PlanStep[] = [
   { name: 'skip-snapshots', run: (proposed, { sent }) => ({ ...proposed, skipsSnapshots: sent.SkipsSnapshots }) },
   { name: 'update-kept-variables', run: withUpdatedDotenv },
   { name: 'record-authors', run: (proposed, { sent }, { caller }) => withAuthors(proposed, sent, caller.author) },
+  { name: 'keep-manual-changes', run: withManualChanges },
 ];
 
 function nameAnonymousVolumes(proposed: ProposedRevision, { accepted }: DeployRequest, { volumes }: PlanInputs) {

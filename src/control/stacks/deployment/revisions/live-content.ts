@@ -10,10 +10,10 @@ import {
   type Service,
   type ServiceSpec,
   taskNetworks,
-  withoutProject,
 } from '../../../../model/index.ts';
 import type { View } from '../../../../store/index.ts';
 import { payloadsOf } from '../../../services/rotated/index.ts';
+import { declaredSpecs, withDeclaredSpecs } from './declared-specs.ts';
 import { nameOfSpec, servicesOfStack, stackOfSpec } from './lookup.ts';
 
 /**
@@ -48,13 +48,26 @@ export function liveContent(
     for (const payload of payloadsOf(view, Spec)) payloads.set(payload.ID, payload);
   }
   const { Checkout, Inputs } = previous ?? {};
-  return {
+  const content = {
     Services,
     Networks: [...networks.values()],
     Payloads: [...payloads.values()],
-    ...(Checkout && { Checkout: withoutProject(Checkout) }),
+    ...(Checkout && { Checkout }),
     ...(Inputs && { Inputs }),
   };
+  return withDeclaredSpecs(content, declaredSpecs(previous));
+}
+
+/** Prefers the `recorded` form of a live object, because only a revision knows whether it was declared external. */
+export function mergeObjects<Entry extends { readonly ID: string }>(
+  requested: readonly Entry[],
+  live: readonly Entry[],
+  recorded: readonly Entry[] = [],
+): Entry[] {
+  const requestedIds = new Set(requested.map(({ ID }) => ID));
+  const recordedById = new Map(recorded.map((entry) => [entry.ID, entry]));
+  const added = live.filter(({ ID }) => !requestedIds.has(ID));
+  return [...requested, ...added.map((entry) => recordedById.get(entry.ID) ?? entry)];
 }
 
 export function describeNetwork({ ID, Spec }: Network, isManaged: boolean): RevisionNetwork {

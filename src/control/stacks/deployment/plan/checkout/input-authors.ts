@@ -413,7 +413,7 @@ class Attribution {
 
   /**
    * Records the authors of the stored Compose files. The manager never reads those, so they need not match the services
-   * that their author has deployed. A deployment from them therefore gets no privilege that this author lacked.
+   * that their author has deployed. A deployment from them therefore gets no privilege that this author did not have.
    */
   #addProject(): void {
     const project = this.#proposed.content.Checkout?.Project;

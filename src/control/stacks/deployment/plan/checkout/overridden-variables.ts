@@ -1,39 +1,43 @@
 /** Finds the variables of a stack that an update of a service has replaced since its deployment. */
 import { type ServiceSpec, stackId, stackVariablesId } from '../../../../../model/index.ts';
 import type { View } from '../../../../../store/index.ts';
-import { baseRevision, nameOfSpec, servicesOfStack } from '../../revisions/lookup.ts';
-import { DOTENV } from './kept-variables.ts';
+import { declaredSpecs } from '../../revisions/declared-specs.ts';
+import { baseRevision, servicesOfStack } from '../../revisions/lookup.ts';
+import { DOTENV, isNewerThan } from './kept-variables.ts';
 
-/**
- * Returns the services that no longer have the deployed value of a variable, by the name of the variable. An entry of
- * the environment belongs to a variable if it has its name or its value.
- */
-export function overriddenVariables(view: View, stack: string): Map<string, string[]> {
-  const overridden = new Map<string, string[]>();
+/** An entry of a service's environment that no longer has the deployed value of a variable. */
+interface OverriddenEntry {
+  readonly variable: string;
+  readonly service: string;
+  readonly key: string;
+}
+
+/** An entry belongs to a variable if the deployment gave it the variable's name or value. */
+export function overriddenEntries(view: View, stack: string): OverriddenEntry[] {
   const base = baseRevision(view, stack)?.content;
-  const stored = view.get('stack', stackId(stack));
   // A deployment that is in progress or has failed differs from the base revision too.
-  const state = stored?.History.at(-1)?.State;
-  if (base === undefined || (state !== 'succeeded' && state !== 'rolled-back')) return overridden;
+  const state = view.get('stack', stackId(stack))?.History.at(-1)?.State;
+  if (base === undefined || (state !== 'succeeded' && state !== 'rolled-back')) return [];
 
   const values = new Map<string, string | undefined>(Object.entries(base.Checkout?.VariableFiles?.[DOTENV] ?? {}));
-  for (const { Name, Value } of view.get('stackVariables', stackVariablesId(stack))?.Internal.Variables ?? [])
-    values.set(Name, Value);
+  for (const variable of view.get('stackVariables', stackVariablesId(stack))?.Internal.Variables ?? [])
+    values.set(variable.Name, isNewerThan(base, variable) ? undefined : variable.Value);
   const live = servicesOfStack(view, stack);
-  for (const { Spec } of base.Services) {
-    const service = live.get(nameOfSpec(Spec));
-    if (service === undefined) continue;
-    const [deployed, current] = [environmentOf(Spec), environmentOf(service.Spec)];
-    const keys = new Set([...deployed.keys(), ...current.keys()]);
-    const changed = [...keys].filter((key) => deployed.get(key) !== current.get(key));
-    for (const [name, value] of values) {
-      const isChanged = changed.some(
-        (key) => key === name || (value && !values.has(key) && deployed.get(key) === value),
-      );
-      if (isChanged) overridden.set(name, [...(overridden.get(name) ?? []), nameOfSpec(Spec)]);
-    }
-  }
-  return overridden;
+  return [...declaredSpecs(base)].flatMap(([service, spec]) => {
+    const current = environmentOf(live.get(service)?.Spec ?? spec);
+    const changed = [...environmentOf(spec)].filter(([key, value]) => current.get(key) !== value);
+    return changed.flatMap(([key, deployed]) => {
+      const withValue = [...values].filter(([, value]) => value && value === deployed).map(([name]) => name);
+      return (values.has(key) ? [key] : withValue).map((variable) => ({ variable, service, key }));
+    });
+  });
+}
+
+/** Returns the services that no longer have the deployed value of a variable, by the name of the variable. */
+export function overriddenVariables(view: View, stack: string): Map<string, string[]> {
+  const byVariable = Map.groupBy(overriddenEntries(view, stack), ({ variable }) => variable);
+  const servicesOf = (entries: OverriddenEntry[]) => [...new Set(entries.map(({ service }) => service))];
+  return new Map(Array.from(byVariable, ([name, entries]) => [name, servicesOf(entries)]));
 }
 
 function environmentOf({ TaskTemplate }: ServiceSpec): Map<string, string> {

@@ -61,6 +61,7 @@ import {
   targetOf,
 } from '../../../../volumes/records/index.ts';
 import { matches, type ServiceChange } from '../../revisions/compare.ts';
+import { declaredServices } from '../../revisions/declared-specs.ts';
 import { contentOf, latestRecord, nameOfSpec, servicesOfStack, stackOfSpec } from '../../revisions/lookup.ts';
 import { checkedSlots, stackVolumeLocations } from '../../revisions/stack-volumes.ts';
 import { gainedVolumes, predecessorsOf, writtenVolumes } from '../../revisions/volume-handover.ts';
@@ -420,9 +421,7 @@ export function manualChanges(view: View, stack: StoredStack): ManualChange[] {
   const { Number: latest, State } = latestRecord(stack);
   const isComplete = State === 'succeeded' || State === 'rolled-back';
   const numbers = [stack.Current, isComplete ? undefined : latest].filter((number) => number !== undefined);
-  const revisions = numbers.map(
-    (number) => new Map(contentOf(view, stack, number).Services.map((each) => [nameOfSpec(each.Spec), each])),
-  );
+  const revisions = numbers.map((number) => declaredServices(contentOf(view, stack, number)));
   if (revisions.length === 0) return [];
   const liveServices = servicesOfStack(view, stack.Spec.Name);
   const names = new Set([...revisions.flatMap((services) => [...services.keys()]), ...liveServices.keys()]);

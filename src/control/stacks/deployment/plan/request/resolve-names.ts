@@ -16,7 +16,7 @@ import { markClaims, withUserNamespace } from '../../../../services/writes/index
 import { keepDeclaredLocations } from '../../../../volumes/records/index.ts';
 import { hasPin, specFor } from '../../revisions/compare.ts';
 import { about } from '../../revisions/errors.ts';
-import { liveContent, reusableCredentials } from '../../revisions/live-content.ts';
+import { liveContent, mergeObjects, reusableCredentials } from '../../revisions/live-content.ts';
 import { baseRevision, nameOfSpec, servicesOfStack } from '../../revisions/lookup.ts';
 import { describePartialHandover } from '../../revisions/volume-handover.ts';
 import type { ProposedRevision, RevisionContext } from '../proposed-revision.ts';
@@ -97,18 +97,6 @@ function withOtherServices(proposed: ProposedRevision, request: AcceptedRequest)
       Payloads: mergeObjects(content.Payloads, others.Payloads, previous?.Payloads),
     },
   };
-}
-
-/** Prefers the `recorded` form of a live object, because only a revision knows whether it was declared external. */
-function mergeObjects<Entry extends { readonly ID: string }>(
-  requested: readonly Entry[],
-  live: readonly Entry[],
-  recorded: readonly Entry[] = [],
-): Entry[] {
-  const requestedIds = new Set(requested.map(({ ID }) => ID));
-  const recordedById = new Map(recorded.map((entry) => [entry.ID, entry]));
-  const added = live.filter(({ ID }) => !requestedIds.has(ID));
-  return [...requested, ...added.map((entry) => recordedById.get(entry.ID) ?? entry)];
 }
 
 /**

@@ -1,6 +1,6 @@
 import { equalCanonical, type RevisionContent } from '../../../../../model/index.ts';
 
-/** Reports whether a proposed revision tells later deployments nothing that the running one does not. */
+/** Reports whether a proposed revision records the same inputs for later deployments as the running one. */
 export function hasSameRecord(running: RevisionContent, proposed: RevisionContent): boolean {
   const hasNewTexts = proposed.Checkout?.Project !== undefined && !equalCanonical(textsOf(running), textsOf(proposed));
   return !hasNewTexts && equalCanonical(recordOf(running), recordOf(proposed));
