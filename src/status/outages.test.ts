@@ -86,6 +86,14 @@ test('a full disk names the services that fill it, to those who may see them', (
   expect(notes(new Permissions([{ Role: 'operator', Stack: 'blog' }]))).toEqual([]);
 });
 
+test('a disk that will be full is reported with its directory', () => {
+  const site = new Site();
+  site.report(site.nodeOf('app'), { DiskGrowth: { Path: '/srv', HoursLeft: 144, BytesPerDay: 2 ** 30 } });
+  expect(site.assess().Warnings.find(({ Code }) => Code === 'disk-growth')?.Message).toMatch(
+    /^the disk of \/srv on .* grows by 1 GiB a day, and would be full in about 6 days/,
+  );
+});
+
 test('a stopped daemon is no outage, unless its host is gone too', () => {
   const site = new Site();
   const [lost, other] = [site.nodeOf('app'), site.nodeOf('db')];

@@ -454,6 +454,9 @@ describe('the ordinary day', { ...requiresBtrfs, timeout: TEST_TIMEOUT_MS }, () 
     await deployDraft(1, admin);
     await expect(ruche('env set -p tool --deploy NAP=never')).rejects.toThrow('back at revision 1');
     await open('/stacks/tool/variables', admin);
+    await button(admin, 'Apply despite the rollback to tool').waitFor();
+    await checkView(admin, 'rolled-back-variable');
+
     await button(admin, 'Remove the stack tool').click();
     await see(dialog(admin), 'it cannot be brought back');
     await dialog(admin).getByRole('textbox').fill('tool');

@@ -18,7 +18,7 @@ interface TimedRequest {
   readonly ms: number;
 }
 
-/** Returns `undefined` for a request that no task has answered, unless it timed out. */
+/** Returns `undefined` for a request that no task has responded to, unless it timed out. */
 function parseLine(line: string): TimedRequest | undefined {
   const [, Method, Host = '', path = ''] = REQUEST.exec(line) ?? [];
   const [, status, durationMs, responseMs] = OUTCOME.exec(line) ?? [];

@@ -26,8 +26,14 @@ export function listVariables(view: View, stack: string, includesKept: boolean):
   const sources = variableSources(view, stack);
   const listed = new Map<string, ListedVariable>();
   if (includesKept) for (const [Name, Sources] of sources) listed.set(Name, { Name, Sources });
-  for (const { Name, State, UpdatedAt } of variableStatuses(view, stack))
-    listed.set(Name, { Name, Sources: sources.get(Name) ?? [], State, UpdatedAt });
+  for (const { Name, State, UpdatedAt, WasRolledBack } of variableStatuses(view, stack))
+    listed.set(Name, {
+      Name,
+      Sources: sources.get(Name) ?? [],
+      State,
+      UpdatedAt,
+      ...(WasRolledBack && { WasRolledBack }),
+    });
   for (const [name, OverriddenIn] of overriddenVariables(view, stack)) {
     const variable = listed.get(name);
     if (variable !== undefined) listed.set(name, { ...variable, OverriddenIn });
