@@ -19,6 +19,7 @@ export { type OperationRequest, submitOperation } from './operations/submit-oper
 export { inputAuthors, usedStoredVariables } from './plan/checkout/input-authors.ts';
 export { withoutReplacedValues, withoutVariables } from './plan/checkout/kept-variables.ts';
 export { overriddenVariables } from './plan/checkout/overridden-variables.ts';
+export { variableStatuses } from './plan/checkout/variable-statuses.ts';
 export { manualChanges, onlyMoves, taskEffects } from './plan/effects/change-effects.ts';
 export {
   type Caller,
@@ -104,4 +105,4 @@ export {
   volumeRemovalJob,
 } from './rollout/volume-removal.ts';
 export { keptVolumeWarnings, nextRestoreWrite, trashExpiryLoop, trashPurge, volumesRemovedLater } from './trash.ts';
-export { decideVariableChange, variableSources, variableStatuses, variablesAndRemovals } from './variables.ts';
+export { decideVariableChange, variableSources, variablesAndRemovals } from './variables.ts';

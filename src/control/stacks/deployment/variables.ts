@@ -13,7 +13,6 @@ import {
   STACK_NAME,
   type StackVariable,
   type StackVariables,
-  stackId,
   stackVariablesId,
   TEMPLATE_TEXT,
   type VariableTemplate,
@@ -23,10 +22,10 @@ import type { Transaction, View } from '../../../store/index.ts';
 import { initialMeta, timeOfDay } from '../../runtime/write-context.ts';
 import { unchanged } from '../../runtime/writes.ts';
 import { itemsOf, trashedStacks } from '../../volumes/records/index.ts';
-import { recordedAuthors, usedStoredVariable, variableKey } from './plan/checkout/input-authors.ts';
-import { currentVariables, DOTENV, isNewerThan } from './plan/checkout/kept-variables.ts';
+import { currentVariables, DOTENV, deployedDotenv } from './plan/checkout/kept-variables.ts';
+import { variableStatuses } from './plan/checkout/variable-statuses.ts';
 import { invalidStack } from './revisions/errors.ts';
-import { baseRevision, contentOf, latestRecord, servicesOfStack } from './revisions/lookup.ts';
+import { baseRevision, servicesOfStack } from './revisions/lookup.ts';
 import { stackVolumeLocations } from './revisions/stack-volumes.ts';
 
 /** The names that a `.env` file can have. */
@@ -216,10 +215,6 @@ function withinLimits(variables: readonly StackVariable[]): StackVariable[] {
   return [...present, ...remembered].sort((a, b) => compareText(a.Name, b.Name));
 }
 
-function deployedDotenv(base: RevisionContent | undefined): Map<string, string> {
-  return new Map(Object.entries(base?.Checkout?.VariableFiles?.[DOTENV] ?? {}));
-}
-
 /**
  * Warns if another variable contains the old value of a changed one. For example, a URL that has a copy of a password,
  * instead of a reference, does not change with that password.
@@ -263,50 +258,9 @@ function isCopy({ Generation }: StackVariable): boolean {
   return Generation === 0;
 }
 
-interface VariableStatus extends StackVariable {
-  /** The first two await a deployment. A variable is `unused` if the running revision does not need it, or has overridden it. */
-  readonly State: 'changed' | 'removed' | 'deployed' | 'unused';
-  /** Whether a revision that no longer runs has already deployed this change. */
-  readonly WasRolledBack: boolean;
-}
-
 /** Returns the stored variables of a stack, and the removals that are newer than its running revision. */
 export function variablesAndRemovals(view: View, stack: string): StackVariable[] {
   return currentVariables(view.get('stackVariables', stackVariablesId(stack)), baseRevision(view, stack)?.content);
-}
-
-/**
- * Compares the variables of a stack with its running revision. They are sorted by name. A removal is left out if that
- * revision does not have the variable, because there is nothing to deploy.
- */
-export function variableStatuses(view: View, stack: string): VariableStatus[] {
-  const stored = view.get('stackVariables', stackVariablesId(stack));
-  if (stored === undefined) return [];
-  const base = baseRevision(view, stack)?.content;
-  const used = recordedAuthors(base);
-  const dotenv = deployedDotenv(base);
-  const stateOf = (variable: StackVariable): VariableStatus['State'] => {
-    if (variable.Value === undefined) return 'removed';
-    const equalsDotenv = variable.Template === undefined && dotenv.get(variable.Name) === variable.Value;
-    if (dotenv.has(variable.Name)) return equalsDotenv ? 'deployed' : 'changed';
-    if (isNewerThan(base, variable)) return 'changed';
-    return used.has(variableKey(variable)) ? 'deployed' : 'unused';
-  };
-  // A deployment that is in progress or has failed may have given the variable to some services.
-  const record = view.get('stack', stackId(stack));
-  const latest = record && latestRecord(record);
-  const isMixed = latest !== undefined && latest.State !== 'succeeded' && latest.State !== 'rolled-back';
-  const mayRun = (name: string) => isMixed || dotenv.has(name) || usedStoredVariable(used, name);
-  const wasRolledBack = (variable: StackVariable) =>
-    record !== undefined &&
-    isNewerThan(base, variable) &&
-    record.History.some(
-      ({ Number: number, State }) =>
-        (State === 'rolled-back' || State === 'succeeded') && !isNewerThan(contentOf(view, record, number), variable),
-    );
-  return currentVariables(stored, base)
-    .filter(({ Name, Value }) => Value !== undefined || mayRun(Name))
-    .map((variable) => ({ ...variable, State: stateOf(variable), WasRolledBack: wasRolledBack(variable) }));
 }
 
 /** The places in the cluster that can have a value for a variable. A `copy` is a stored variable that version 0.5 took from `.env`. */

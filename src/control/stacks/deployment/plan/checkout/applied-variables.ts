@@ -26,11 +26,11 @@ import {
   requireStack,
   servicesOfStack,
 } from '../../revisions/lookup.ts';
-import { variableStatuses } from '../../variables.ts';
 import type { DeployRequest } from '../inputs.ts';
 import type { ProposedRevision } from '../proposed-revision.ts';
 import { mergeSpecs } from '../specs/merge-specs.ts';
 import { overriddenEntries } from './overridden-variables.ts';
+import { variableStatuses } from './variable-statuses.ts';
 
 /**
  * Keeps the manual changes of a stack if the request only applies variables. For any request, it records what the files

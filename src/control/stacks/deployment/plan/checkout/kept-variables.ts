@@ -13,6 +13,10 @@ import type { ProposedRevision } from '../proposed-revision.ts';
 
 export const DOTENV = '.env';
 
+export function deployedDotenv(base: RevisionContent | undefined): Map<string, string> {
+  return new Map(Object.entries(base?.Checkout?.VariableFiles?.[DOTENV] ?? {}));
+}
+
 /** Reports whether a variable has changed since a revision was deployed. */
 export function isNewerThan(base: RevisionContent | undefined, { Generation }: StackVariable): boolean {
   return Generation > (base?.Inputs?.VariablesGeneration ?? 0);
