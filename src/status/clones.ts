@@ -6,6 +6,7 @@ import {
   type Clone,
   type ClusterProblem,
   commandOf,
+  hasBackupSchedule,
   nameInCopy,
   type Permissions,
   type Remedy,
@@ -72,10 +73,18 @@ export function drillProblems(view: View, now: Instant, permissions: Permissions
   });
 }
 
+/** Reports whether a stack has been changed since a drill, and now has no backup schedule. No later drill could clear its failure. */
+function hasEndedBackups(view: View, { Spec, Status }: Clone): boolean {
+  const services = [...view.find('service', 'stack', Spec.Stack)];
+  const drilledAt = Date.parse(timeOfDay(view, Status.StartedAt));
+  const isChanged = services.some(({ UpdatedAt }) => Date.parse(UpdatedAt) > drilledAt);
+  return isChanged && !services.some((service) => hasBackupSchedule(service.Spec));
+}
+
 function findDrillProblem(view: View, stack: string, now: Instant): string | undefined {
   const { verdict, last, dueAt, overdueAt } = drillStateOf(view, stack);
   const format = (time: Instant) => formatTimestamp(timeOfDay(view, time));
-  if (verdict?.Status.State === 'failed') {
+  if (verdict?.Status.State === 'failed' && !hasEndedBackups(view, verdict)) {
     const { StartedAt, Results } = verdict.Status;
     const failure = Results.find(({ Failure }) => Failure !== undefined);
     // The failure of a service can quote its health check.

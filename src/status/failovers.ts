@@ -124,7 +124,7 @@ export function pastFailovers(
   });
 }
 
-/** Returns the remedy that opens the missing writes in a clone. A database is the likeliest place for a user to look. */
+/** Returns the remedy that opens the missing writes in a clone. A database is the likeliest place for the writes that a user misses. */
 function openingOf(view: View, { Spec }: VolumeOperation, promotedAt: Instant): Remedy | undefined {
   const moved = Spec.MovedSlots.flatMap(({ ServiceID }) => view.get('service', ServiceID) ?? []);
   const servers = moved.filter((service) => !isJob(service.Spec) && stackOf(service) !== undefined);

@@ -95,12 +95,12 @@ test('a failover is no slower during a clone', { timeout: 300_000 }, async () =>
       .map(Number.parseFloat);
     return starts.find((seconds) => seconds * 1_000 > READY_MS + 10_000) ?? expect.unreachable();
   }
-  const alone = await secondsUntilFailover([]);
+  const baseline = await secondsUntilFailover([]);
   // One clone is open on the node that fails, and the other starts on the standby's node just before the promotion.
   const clones = [
     { atMs: READY_MS - 4_000, command: 'clone exec' },
     { atMs: READY_MS + 22_000, command: 'clone drill' },
   ];
   // The times of heartbeats and messages differ between the runs.
-  expect(await secondsUntilFailover(clones)).toBeLessThan(alone + 1);
+  expect(await secondsUntilFailover(clones)).toBeLessThan(baseline + 1);
 });

@@ -14,7 +14,7 @@ import { cliError } from '../errors.ts';
 import { printable } from '../output.ts';
 import { confirm } from '../prompt.ts';
 
-/** Returns the clone when it has ended, or `undefined` if the change asks for no rehearsal, or has nothing to rehearse. */
+/** Returns the clone when it has ended, or `undefined` if the change requests no rehearsal, or has nothing to rehearse. */
 export async function rehearse(
   daemon: DaemonAddress,
   change: StackChange,
@@ -39,7 +39,7 @@ export async function rehearse(
   return clone;
 }
 
-/** Asks whether to deploy a release that could not be rehearsed. */
+/** Prompts for confirmation to deploy a release that could not be rehearsed. */
 export async function confirmUnrehearsed(): Promise<void> {
   if (!process.stdin.isTTY) throw cliError('stack-plan-unconfirmed', { risks: 'is not rehearsed' });
   await confirm('Deploy it without a rehearsal?');

@@ -69,12 +69,12 @@ export async function fetchDrills(daemon: DaemonAddress): Promise<CloneInfo[]> {
 
 /** Prints the last verdict of each stack, and any later attempt. */
 export function printDrills(drills: readonly CloneInfo[]): void {
-  const shown = [...Map.groupBy(drills, ({ Stack }) => Stack).values()].flatMap((ofStack) => {
+  const latest = [...Map.groupBy(drills, ({ Stack }) => Stack).values()].flatMap((ofStack) => {
     const verdict = ofStack.findLast(({ State }) => State === 'passed' || State === 'failed');
     return [...new Set([verdict, ofStack.at(-1)])].filter((each) => each !== undefined);
   });
-  if (shown.length === 0) return;
-  const rows = shown.map((each) => [
+  if (latest.length === 0) return;
+  const rows = latest.map((each) => [
     each.Stack,
     formatUtcTime(each.StartedAt),
     each.EndedAt === undefined ? 'running' : each.State,
@@ -83,7 +83,7 @@ export function printDrills(drills: readonly CloneInfo[]): void {
   ]);
   printPlain('');
   printTable(['STACK', 'DRILL', 'RESULT', 'DURATION', 'DATA'], rows);
-  for (const each of shown.filter(({ EndedAt }) => EndedAt !== undefined))
+  for (const each of latest.filter(({ EndedAt }) => EndedAt !== undefined))
     printPlain(
       ...describeCloneResults(each),
       ...each.Notes,

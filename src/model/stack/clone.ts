@@ -12,7 +12,7 @@ import type { RevisionService } from './revision.ts';
 
 /** How long a clone outlives the last renewal by its client, in milliseconds. */
 export const CLONE_LEASE_MS = 30_000;
-/** The stack of a clone expires like a preview after this time, whatever its record says. */
+/** The stack of a clone expires like a preview after this time, regardless of its record. */
 export const MAX_CLONE_LIFETIME_MS = 7 * 86_400_000;
 
 export const clonePurposes = ['exec', 'rehearsal', 'drill'] as const;
@@ -32,7 +32,7 @@ export type CloneOutcome = (typeof endStates)[number];
 /**
  * - `data` restores the data, and starts the services on it.
  * - `release` deploys the release that is rehearsed.
- * - `control` runs the jobs of the running release after one of the new release has failed, to tell whether the seal is the cause.
+ * - `control` runs the jobs of the running release after one of the new release has failed, to determine whether the seal is the cause.
  * - `dumps` loads the dumps of a backup whose files have passed a drill.
  */
 export const cloneStageKinds = ['data', 'release', 'control', 'dumps'] as const;
@@ -53,7 +53,7 @@ export interface CloneStage {
   readonly Snapshots: readonly BackupSnapshot[];
 }
 
-/** The copy of a secret or config. Its spec has data only if the store lacks the original, as for a new release. */
+/** The copy of a secret or config. Its spec has data only if the original is not stored yet, as for a new release. */
 export interface ClonePayload {
   readonly Kind: PayloadKind;
   readonly OriginID: string;

@@ -123,7 +123,7 @@ export class PreviewDisk {
 
   async #enforceBudgets(signal: AbortSignal): Promise<void> {
     const previews = await this.#measure(MEASURE_TIMEOUT_MS, signal);
-    // A clone has no budget, because a real database must fit in it. It goes only when the node needs the space.
+    // A clone has no budget, because a real database must fit in it. It is evicted only when the node needs the space.
     const limited = previews.filter((preview) => !isClone(preview));
     for (const preview of selectEvictions(limited, await this.#options.freeBytes())) await this.#evict(preview, signal);
   }

@@ -221,7 +221,7 @@ describe('clones of a shop', { ...requiresBtrfs, ...requiresRestic, ...requiresP
     expect(await hasColumn()).toBe('1');
   });
 
-  test('a release whose job needs the outside is not rehearsed, which is a question', async () => {
+  test('a release whose job needs the outside is not rehearsed, which needs a confirmation', async () => {
     const fetchStatus = `busybox nc -w 2 ${address('node1')} 8080 -e busybox true`;
     writeProject({ migration: fetchStatus });
     await ok('ruche deploy --pull never --yes');
@@ -231,7 +231,7 @@ describe('clones of a shop', { ...requiresBtrfs, ...requiresRestic, ...requiresP
     expect([status, stderr]).toEqual([1, expect.stringContaining('--yes')]);
   });
 
-  test('a drill fails for a backup that lacks a table, and the cluster is degraded until one passes', async () => {
+  test('a drill fails for a backup without a table, and the cluster is degraded until one passes', async () => {
     const migration = 'true';
     writeProject({ migration, dump: 'pg_dump --exclude-table=orders*' });
     await ok('ruche deploy --pull never --yes && ruche backup now db');
@@ -282,9 +282,9 @@ describe('clones of a shop', { ...requiresBtrfs, ...requiresRestic, ...requiresP
 
   test('a failover ends the clone on its node, and offers the command that opens the missing writes', async () => {
     const { node } = await admin.runningTask('shop_db');
-    const survivor = swarm.hosts.find((host) => host !== node) ?? expect.unreachable();
-    const { ruche, tryRuche, runningTask } = commandsOn(() => swarm.socketOf(survivor));
-    operator = { HOME: root, DOCKER_HOST: `unix://${swarm.socketOf(survivor)}` };
+    const otherNode = swarm.hosts.find((host) => host !== node) ?? expect.unreachable();
+    const { ruche, tryRuche, runningTask } = commandsOn(() => swarm.socketOf(otherNode));
+    operator = { HOME: root, DOCKER_HOST: `unix://${swarm.socketOf(otherNode)}` };
     const { client } = await openClone();
     const exit = once(client, 'exit');
     await sql("insert into orders (email) values ('last@shop.test')");

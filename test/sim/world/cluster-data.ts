@@ -313,7 +313,7 @@ export class ClusterData {
       clones: {
         listBackups: async () => this.snapshots,
         async *runCommand(nodeId, _request, signal) {
-          yield await call(nodeId, signal, () => new TextEncoder().encode('checked\n0'));
+          yield await call(nodeId, signal, () => new TextEncoder().encode('checked\nruche-check-status=0\n'));
         },
         now: () => clock.now(),
       },

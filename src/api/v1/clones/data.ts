@@ -37,10 +37,10 @@ export async function chooseDataAt(
   chosen: readonly BackupSnapshot[] = [],
 ): Promise<CloneData> {
   const snapshots = [...chosen];
-  const lackedBy = ({ Spec }: RevisionService) =>
+  const missingFor = ({ Spec }: RevisionService) =>
     dataVolumesOf(Spec).flatMap(({ name }) => (snapshots.some((each) => hasDataOf(each, Spec, name)) ? [] : name));
-  const lacking = new Set(services.flatMap(lackedBy));
-  const records = catalog.records.filter(({ Name }) => lacking.has(Name));
+  const missing = new Set(services.flatMap(missingFor));
+  const records = catalog.records.filter(({ Name }) => missing.has(Name));
   if (records.length === 0) return { snapshots, obstacles: new Map() };
 
   const { Snapshots, Missing } = await catalog.local();
@@ -56,12 +56,12 @@ export async function chooseDataAt(
     const name = service.Spec.Name ?? '';
     const isLive = catalog.services.some(({ Spec }) => Spec.Name === name);
     // The snapshots of a service show one instant of its volumes. It may have been renamed, or only read a volume.
-    for (const subject of [...(isLive ? [name] : []), ...lackedBy(service)]) {
-      if (!lackedBy(service).some((volume) => records.some(({ Name }) => Name === volume))) break;
+    for (const subject of [...(isLive ? [name] : []), ...missingFor(service)]) {
+      if (!missingFor(service).some((volume) => records.some(({ Name }) => Name === volume))) break;
       try {
         const best = await chooseByTime(catalog, subject, at);
         const isNew = (snapshot: BackupSnapshot) =>
-          lackedBy(service).some((volume) => hasDataOf(snapshot, service.Spec, volume));
+          missingFor(service).some((volume) => hasDataOf(snapshot, service.Spec, volume));
         snapshots.push(...best.filter(isNew));
       } catch (error) {
         const obstacle = obstacleOf(catalog, error);

@@ -197,7 +197,7 @@ async function examineRunningRelease(
   return await examineServices(plan, (...call) => examiner.examineNode(...call), signal);
 }
 
-/** A client that cannot run a rehearsal must not skip it unawares. */
+/** A client that cannot run a rehearsal must not skip it silently. */
 function refuseUnrehearsed(request: PlanRequest, planned: DeploymentPlan): void {
   const { Rehearse } = request.kind === 'deploy' ? request.sent : {};
   if (Rehearse !== undefined && findRehearsal(planned, Rehearse === 'always') !== undefined)

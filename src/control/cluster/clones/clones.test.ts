@@ -1,3 +1,4 @@
+import { execFileSync } from 'node:child_process';
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { ComposeWorld } from '../../../../test/support/control/compose-world.ts';
@@ -11,7 +12,9 @@ import {
   type RevisionService,
 } from '../../../model/index.ts';
 import { admitPreview } from '../../stacks/deployment/index.ts';
+import { planDrill } from './drill-plan.ts';
 import { drillStateOf } from './drill-schedule.ts';
+import { parseCheckOutput, wrapCheck } from './jobs.ts';
 import { Sealer } from './seal.ts';
 import { nameOfService, revisionAt, runningRelease, withDependencies } from './selection.ts';
 import { isSameFailure } from './verdict.ts';
@@ -28,7 +31,7 @@ function seal(service: object, top: object = {}, files: Record<string, string> =
 }
 
 describe('the seal', () => {
-  test('leaves a service nothing that it shares with its stack, or that leads outside', () => {
+  test('leaves a service nothing that it shares with its stack, or that reaches outside', () => {
     const labels = { 'ruche.http.host': 'shop.test', 'ruche.http.port': '80', 'traefik.enable': 'true' };
     const { Spec, Networks, Payloads } = seal(
       {
@@ -118,10 +121,33 @@ test('data runs with the last revision that had ended by its time, and not with 
   expect([1, 2, 5, 7, 8].map((minute) => revisionAt({ History }, at(minute)))).toEqual([undefined, 1, 1, 1, 3]);
 });
 
-test('two jobs fail in the same way only if their logs differ in nothing but numbers', () => {
+test('two jobs fail in the same way only if they have one exit code, and logs that differ only in numbers', () => {
   const failure = (...Output: string[]): CloneResult => ({ Service: 'a', Kind: 'job', Stage: 'release', Output });
   expect(isSameFailure(failure('12:00 no such host'), failure('12:07 no such host'))).toBe(true);
   expect(isSameFailure(failure('duplicate key', 'exit 1'), failure('column exists', 'exit 1'))).toBe(false);
+  const exited = (code: number) => ({ ...failure(), Failure: `task: non-zero exit (${code})` });
+  expect([isSameFailure(exited(1), exited(1)), isSameFailure(exited(1), exited(3))]).toEqual([true, false]);
+});
+
+test.each([
+  ['echo fine', { Output: ['fine'] }],
+  ['printf "no newline"; false; true', { Failure: 'it exited with code 1', Output: ['no newline'] }],
+  ['(sleep 0.1; echo late) & exit 3', { Failure: 'it exited with code 3', Output: ['late'] }],
+])('the check `%s` has the verdict of its exit status', (command, result) => {
+  const output = execFileSync('/bin/sh', ['-ec', wrapCheck(command)], { encoding: 'utf8' });
+  expect(parseCheckOutput(output)).toEqual(result);
+});
+
+test('a check without an exit status fails', () => {
+  expect(parseCheckOutput('')).toHaveProperty('Failure');
+});
+
+test('a stack that has never been backed up cannot be drilled, which is no failure of a backup', () => {
+  const world = new ComposeWorld();
+  world.up({ db: { volumes: ['data:/data'] } }, { top: { 'x-ruche': { backup: '@daily' } } });
+  expect(() => planDrill(world.view, { Name: CLONE, Stack: 'shop' }, [])).toThrow(
+    expect.objectContaining({ code: 'clone-impossible' }),
+  );
 });
 
 describe('the key drill', () => {

@@ -3,6 +3,7 @@ import { compareText } from '../../../base/index.ts';
 import {
   advise,
   type BackupSnapshot,
+  backupRecordId,
   type CloneStage,
   hasBackupSchedule,
   isInHistory,
@@ -14,7 +15,7 @@ import {
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { findArchivedMounts } from '../../data/backups/index.ts';
-import { cloneImpossible } from './errors.ts';
+import { backupUnusable, cloneImpossible } from './errors.ts';
 import type { CloneNames, PlannedClone } from './plans.ts';
 import { dataVolumesOf, Sealer } from './seal.ts';
 import { checkData, hasDataOf, nameOfService, runningRelease, runsToEnd, withDependencies } from './selection.ts';
@@ -24,12 +25,17 @@ const END_OF_TIME = '9999-01-01T00:00:00Z';
 
 export const checkOf = (spec: ServiceSpec): string | undefined => labelValue(spec, 'ruche.backup.check');
 
+export function hasBeenBackedUp(view: View, stack: string): boolean {
+  const services = [...view.find('service', 'stack', stack)];
+  return services.some(({ ID }) => view.get('backupRecord', backupRecordId(ID))?.Spec.SucceededAt !== undefined);
+}
+
 /**
  * Plans a drill with the running release, because a restore would use that too. If a backup has both files and a dump, a
  * second stage tries the dump.
  *
  * @param repository The snapshots of all clusters that use the repository.
- * @throws {RucheError} `clone-impossible` if data with a backup schedule has no backup, or if a service cannot be sealed.
+ * @throws {RucheError} `backup-unusable` if a backup is damaged or missing, or `clone-impossible`
  */
 export function planDrill(view: View, names: CloneNames, repository: readonly BackupSnapshot[]): PlannedClone {
   const release = runningRelease(view, names.Stack);
@@ -54,14 +60,15 @@ export function planDrill(view: View, names: CloneNames, repository: readonly Ba
   }
   const Snapshots = [...files.values(), ...soleDumps];
   const damaged = [...Snapshots, ...extraDumps].find(({ Problem }) => Problem !== undefined);
-  if (damaged?.Problem !== undefined) throw cloneImpossible(damaged.Problem);
-  if (Snapshots.length === 0)
-    throw cloneImpossible(advise`the repository has no backup of ${names.Stack}; run: ${{ Kind: 'back-up' }}`);
-  const notes = checkData(services, Snapshots, (spec, { name, isWritable }) =>
-    isWritable && hasBackupSchedule(spec)
-      ? `the repository has no backup of volume ${name} of ${spec.Name}`
-      : undefined,
-  );
+  if (damaged?.Problem !== undefined) throw backupUnusable(damaged.Problem);
+  if (Snapshots.length === 0) {
+    const reason = advise`the repository has no backup of ${names.Stack}; run: ${{ Kind: 'back-up' }}`;
+    throw hasBeenBackedUp(view, names.Stack) ? backupUnusable(reason) : cloneImpossible(reason);
+  }
+  const notes = checkData(services, Snapshots, (spec, { name, isWritable }) => {
+    if (isWritable && hasBackupSchedule(spec))
+      throw backupUnusable(`the repository has no backup of volume ${name} of ${spec.Name}`);
+  });
 
   const sealer = new Sealer(view, names.Name, names.Stack);
   const Services = services.map((service) => sealer.seal(release, service, true));
@@ -72,11 +79,13 @@ export function planDrill(view: View, names: CloneNames, repository: readonly Ba
   if (loadable.length > 0) Stages.push({ Kind: 'dumps', Services, Snapshots: loadable });
   const untried = extraDumps.filter((dump) => !loadable.includes(dump));
   const unchecked = services.every(({ Spec }) => checkOf(Spec) === undefined);
+  const checkedJobs = all.filter((service) => checkOf(service.Spec) !== undefined && runsToEnd(view, service));
   return {
     plan: { Stages, ...sealer.objects },
     notes: [
       ...notes,
       ...untried.map(({ Service }) => `The dump of ${Service} is not tried, because it has no command that loads it.`),
+      ...checkedJobs.map(({ Spec }) => `The check of ${Spec.Name} is skipped, because a drill runs no jobs.`),
       ...(unchecked
         ? ['No service has the label ruche.backup.check, so this only shows that the services start.']
         : []),

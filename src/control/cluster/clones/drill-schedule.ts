@@ -1,7 +1,6 @@
 /** Decides when each stack gets its scheduled drill. */
 import { type Instant, RucheError } from '../../../base/index.ts';
 import {
-  backupRecordId,
   type Clone,
   type CronSchedule,
   clockOffsetMs,
@@ -19,10 +18,11 @@ import type { Loop, LoopContext } from '../../runtime/loop.ts';
 import { eachInSteps } from '../../runtime/steps.ts';
 import { type Decision, settled, Worklist } from '../../runtime/worklist.ts';
 import { stackOf } from '../../stacks/deployment/stack-of.ts';
+import { hasBeenBackedUp } from './drill-plan.ts';
 import { cloneCreation, clonesOf, isActive, newCloneNames } from './records.ts';
 
 const MINUTE_MS = 60_000;
-/** How long a drill that is due waits for a deployment, for a first backup or for room, before it is examined again. */
+/** How long a drill that is due waits for a deployment, for a first backup or for another clone to end, before it is examined again. */
 const WAIT_MS = 10_000;
 /** A drill without a verdict is repeated after this time, and so is the first of several that fail. */
 const RETRY_MS = 15 * MINUTE_MS;
@@ -32,7 +32,7 @@ const END_GRACE_MS = 24 * 60 * MINUTE_MS;
 
 export const DRILL_LABEL = 'ruche.backup.drill';
 
-/** What the store says about the drills of a stack. Times are store times. */
+/** The stored state of the drills of a stack. Times are store times. */
 export interface DrillState {
   readonly schedule: CronSchedule | undefined;
   readonly running: Clone | undefined;
@@ -40,7 +40,7 @@ export interface DrillState {
   readonly verdict: Clone | undefined;
   /** The last drill that has ended in any way. */
   readonly last: Clone | undefined;
-  /** When the schedule next asks for a verdict. It stays in the past until there is one. */
+  /** When the next verdict is due. It stays in the past until there is one. */
   readonly dueAt: Instant | undefined;
   readonly overdueAt: Instant | undefined;
 }
@@ -99,8 +99,7 @@ function decide(view: View, stack: string, { now, random }: LoopContext): Decisi
 
   const waiting = { transactions: [], recheckAt: now + WAIT_MS };
   const isDeploying = (view.get('stack', stackId(stack))?.Deployment.Phase ?? 'ended') !== 'ended';
-  const hasBackup = ({ ID }: Service) => view.get('backupRecord', backupRecordId(ID))?.Spec.SucceededAt !== undefined;
-  if (isDeploying || ![...view.find('service', 'stack', stack)].some(hasBackup)) return waiting;
+  if (isDeploying || !hasBeenBackedUp(view, stack)) return waiting;
   try {
     const spec = { ...newCloneNames(stack, random), Purpose: 'drill' } as const;
     return { ...waiting, transactions: [cloneCreation(view, { spec, hasLease: false }, now)] };
@@ -115,7 +114,7 @@ function nextStartOf(view: View, stack: string, { dueAt, last, verdict }: DrillS
   if (dueAt === undefined || last?.Status.EndedAt === undefined) return dueAt;
   const retryAt = last.Status.EndedAt + RETRY_MS;
   if (last !== verdict) return Math.max(dueAt, retryAt);
-  // A node that dies during a restore looks like a bad backup, so one failure gets a second opinion.
+  // A restore also fails if its node dies, so a first failure is retried.
   const [previous] = clonesOf(view, stack).filter(hasVerdict).slice(-2, -1);
   const isFirstFailure = last.Status.State === 'failed' && previous?.Status.State !== 'failed';
   return isFirstFailure ? Math.min(dueAt, retryAt) : dueAt;

@@ -3,9 +3,13 @@ import type { Explanation } from '../../../model/index.ts';
 
 const cloneError = defineErrors({
   'clone-impossible': { kind: 'conflict', message: ({ reason }: { reason: Explanation }) => reason },
+  'backup-unusable': { kind: 'conflict', message: ({ reason }: { reason: Explanation }) => reason },
 });
 
 export const cloneImpossible = (reason: Explanation) => cloneError('clone-impossible', { reason });
+
+/** Fails a drill. Any other error while it is planned is no evidence against the backup, and leaves it inconclusive. */
+export const backupUnusable = (reason: Explanation) => cloneError('backup-unusable', { reason });
 
 declare module '../../../base/index.ts' {
   interface ErrorCodes {

@@ -1,9 +1,9 @@
 /** The I/O of clones on the leader: finding their backups and their nodes, and running the checks of a drill. */
-import { formatShellArgument, messageOf, plainMessageOf, RucheError } from '../../../base/index.ts';
-import { type BackupSnapshot, type Clone, type CloneResult, type NodeId, nameInCopy } from '../../../model/index.ts';
-import type { Commit, Transaction, View } from '../../../store/index.ts';
+import { formatShellArgument, type Instant, messageOf, plainMessageOf, RucheError } from '../../../base/index.ts';
+import { type BackupSnapshot, type Clone, type CloneResult, type CloneState, type NodeId, nameInCopy } from '../../../model/index.ts';
+import type { Transaction, View } from '../../../store/index.ts';
 import { findPrimary } from '../../replicas/tasks/index.ts';
-import type { LeaderJob } from '../../runtime/leader-job.ts';
+import type { JobOutcome, LeaderJob } from '../../runtime/leader-job.ts';
 import { putIfUnchanged } from '../../runtime/writes.ts';
 import type { TaskUsage, UsageReader } from '../../services/autoscale/index.ts';
 import { FAILURE_LOG_LINES, storedLogLine } from '../../stacks/deployment/index.ts';
@@ -11,13 +11,14 @@ import { checkOf, planDrill } from './drill-plan.ts';
 import { candidateNodes, placeClone } from './placement.ts';
 import { cloneEnd, withStatus } from './records.ts';
 import { planOf, stageOf } from './stages.ts';
-import { describeFailure, nextStage, withResults } from './verdict.ts';
+import { describeFailure, firstFailureOf, nextStage, withResults } from './verdict.ts';
 
 const MINUTE_MS = 60_000;
 /** A repository can be locked or unreachable for a moment. */
 const LISTING_ATTEMPTS = 3;
 /** The output of a check is untrusted, so only its end is kept. */
 const MAX_OUTPUT_CHARACTERS = 16_384;
+const STATUS_PREFIX = 'ruche-check-status=';
 
 export interface CloneIo {
   /** Lists the snapshots of the cluster's repository. */
@@ -33,11 +34,34 @@ interface Command {
   readonly command: string;
 }
 
-const cloneKeys = {
-  keys: (view: View) => Array.from(view.list('clone'), ({ ID }) => ID),
-  changedKeys: ({ changes }: Commit) => changes.flatMap(({ table, id }) => (table === 'clone' ? id : [])),
-  dueAt: () => 0,
-};
+/** The parts of a leader job that handles each clone in one state. */
+interface CloneStep<Input, Result> extends Pick<LeaderJob<Input, Result>, 'name' | 'timeoutMs' | 'perform'> {
+  input(view: View, clone: Clone): Input;
+  record(view: View, clone: Clone, outcome: JobOutcome<Result>, now: Instant): Transaction | undefined;
+}
+
+function cloneJob<Input, Result>(state: CloneState, step: CloneStep<Input, Result>): LeaderJob<Input, Result> {
+  const find = (view: View, id: string) => {
+    const clone = view.get('clone', id);
+    return clone?.Status.State === state ? clone : undefined;
+  };
+  return {
+    ...step,
+    backoff: { initialMs: 1_000, maxMs: 10_000 },
+    concurrency: 8,
+    keys: (view) => Array.from(view.list('clone'), ({ ID }) => ID),
+    changedKeys: ({ changes }) => changes.flatMap(({ table, id }) => (table === 'clone' ? id : [])),
+    dueAt: () => 0,
+    input(view, id) {
+      const clone = find(view, id);
+      return clone && step.input(view, clone);
+    },
+    record(view, id, outcome, { now }) {
+      const clone = find(view, id);
+      return clone && step.record(view, clone, outcome, now);
+    },
+  };
+}
 
 interface Survey {
   readonly usage: ReadonlyMap<string, TaskUsage>;
@@ -45,34 +69,22 @@ interface Survey {
 }
 
 /** Gives a requested clone its nodes, and a drill also its plan. */
-export function cloneAdmissionJob(
-  io: CloneIo,
-  readUsage: UsageReader,
-): LeaderJob<{ nodes: NodeId[]; isDrill: boolean }, Survey> {
-  return {
+export function cloneAdmissionJob(io: CloneIo, readUsage: UsageReader): LeaderJob {
+  return cloneJob<{ nodes: NodeId[]; isDrill: boolean }, Survey>('requested', {
     name: 'clone-admission',
     timeoutMs: 10 * MINUTE_MS,
-    backoff: { initialMs: 1_000, maxMs: 10_000 },
-    concurrency: 8,
-    ...cloneKeys,
-    input(view, id) {
-      const clone = view.get('clone', id);
-      if (clone?.Status.State !== 'requested') return undefined;
-      return { nodes: candidateNodes(view, clone), isDrill: clone.Spec.Purpose === 'drill' };
-    },
+    input: (view, clone) => ({ nodes: candidateNodes(view, clone), isDrill: clone.Spec.Purpose === 'drill' }),
     async perform({ nodes, isDrill }, signal) {
       const backups = isDrill ? await io.listBackups(signal) : [];
       return { backups, usage: await readUsage(nodes, signal) };
     },
-    record(view, id, outcome, { now }) {
-      const clone = view.get('clone', id);
-      if (clone?.Status.State !== 'requested') return undefined;
+    record(view, clone, outcome, now) {
       if (outcome.kind === 'succeeded') return admit(view, clone, outcome.result, now);
       if (outcome.failures < LISTING_ATTEMPTS) return undefined;
       const isDrill = clone.Spec.Purpose === 'drill';
       return cloneEnd(clone, isDrill ? 'failed' : 'inconclusive', messageOf(outcome.error), now);
     },
-  };
+  });
 }
 
 function admit(view: View, requested: Clone, { usage, backups }: Survey, now: number): Transaction {
@@ -88,8 +100,7 @@ function admit(view: View, requested: Clone, { usage, backups }: Survey, now: nu
     return putIfUnchanged('clone', withStatus(placed, { State: 'preparing' }));
   } catch (error) {
     if (!(error instanceof RucheError)) throw error;
-    // A drill without a plan has found something wrong with the backups. A lack of room says nothing about them.
-    return cloneEnd(clone, clone.Internal.Plan === undefined ? 'failed' : 'inconclusive', plainMessageOf(error), now);
+    return cloneEnd(clone, error.code === 'backup-unusable' ? 'failed' : 'inconclusive', plainMessageOf(error), now);
   }
 }
 
@@ -99,30 +110,22 @@ interface Check extends Pick<CloneResult, 'Service' | 'Stage'> {
 }
 
 /** Runs the commands in the label `ruche.backup.check` after each stage of a drill. */
-export function drillCheckJob(io: CloneIo): LeaderJob<Check[], CloneResult[]> {
-  return {
+export function drillCheckJob(io: CloneIo): LeaderJob {
+  return cloneJob<Check[], CloneResult[]>('checking', {
     name: 'drill-checks',
     timeoutMs: 60 * MINUTE_MS,
-    backoff: { initialMs: 1_000, maxMs: 10_000 },
-    concurrency: 8,
-    ...cloneKeys,
-    input(view, id) {
-      const clone = view.get('clone', id);
-      return clone?.Status.State === 'checking' ? checksOf(view, clone) : undefined;
-    },
+    input: checksOf,
     perform: (checks, signal) => Array.fromAsync(checks, (check) => runCheck(io, check, signal)),
-    record(view, id, outcome, { now }) {
-      const stored = view.get('clone', id);
-      if (stored?.Status.State !== 'checking') return undefined;
+    record(_view, stored, outcome, now) {
       if (outcome.kind === 'failed')
         return cloneEnd(stored, 'failed', `a check could not finish: ${messageOf(outcome.error)}`, now);
       const clone = withResults(stored, outcome.result);
-      const failure = outcome.result.find(({ Failure }) => Failure !== undefined);
+      const failure = firstFailureOf(clone);
       if (failure !== undefined) return cloneEnd(clone, 'failed', describeFailure(failure), now);
       const isLast = clone.Status.Stage === planOf(clone).Stages.length - 1;
       return isLast ? cloneEnd(clone, 'passed', undefined, now) : nextStage(clone);
     },
-  };
+  });
 }
 
 function checksOf(view: View, clone: Clone): Check[] {
@@ -142,16 +145,26 @@ function checksOf(view: View, clone: Clone): Check[] {
 async function runCheck(io: CloneIo, { Service, Stage, target }: Check, signal: AbortSignal): Promise<CloneResult> {
   const subject = { Service, Kind: 'check', Stage } as const;
   if (target === undefined) return { ...subject, Failure: 'the service is no longer running', Output: [] };
-  // The wrapper always succeeds and prints the exit status last, because a node drops the output of a command that fails.
-  const command = `set +e; (set -e; eval ${formatShellArgument(target.command)}) 2>&1; printf '\\n%s' "$?"`;
+  const command = wrapCheck(target.command);
   const startedAt = io.now();
   const decoder = new TextDecoder();
   let text = '';
   for await (const chunk of io.runCommand(target.nodeId, { containerId: target.containerId, command }, signal))
     text = (text + decoder.decode(chunk, { stream: true })).slice(-MAX_OUTPUT_CHARACTERS);
+  return { ...subject, DurationMs: Math.round(io.now() - startedAt), ...parseCheckOutput(text) };
+}
+
+/** The wrapper always succeeds and prints the exit status last, because a node drops the output of a command that fails. */
+export function wrapCheck(command: string): string {
+  return `set +e; (set -e; eval ${formatShellArgument(command)}) 2>&1; printf '\\n${STATUS_PREFIX}%s\\n' "$?"`;
+}
+
+/** A background process of the check can still write after the wrapper, so the status need not be the last line. */
+export function parseCheckOutput(text: string): Pick<CloneResult, 'Failure' | 'Output'> {
   const lines = text.split('\n');
-  const status = Number(lines.pop());
-  const Output = lines.map(storedLogLine).filter(Boolean).slice(-FAILURE_LOG_LINES);
-  const DurationMs = Math.round(io.now() - startedAt);
-  return { ...subject, DurationMs, ...(status !== 0 && { Failure: `it exited with code ${status}` }), Output };
+  const status = lines.findLast((line) => line.startsWith(STATUS_PREFIX))?.slice(STATUS_PREFIX.length);
+  const written = lines.filter((line) => !line.startsWith(STATUS_PREFIX));
+  const Output = written.map(storedLogLine).filter(Boolean).slice(-FAILURE_LOG_LINES);
+  if (status === undefined) return { Failure: 'its exit status is unknown', Output };
+  return status === '0' ? { Output } : { Failure: storedLogLine(`it exited with code ${status}`), Output };
 }

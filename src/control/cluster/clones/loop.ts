@@ -13,7 +13,7 @@ import { activeOperations } from '../../volumes/records/index.ts';
 import { lastVerdictOf } from './drill-schedule.ts';
 import { cloneEnd, clonesOf, isActive } from './records.ts';
 import { nextStageWrite } from './stages.ts';
-import { concludeStage, describeFailure } from './verdict.ts';
+import { concludeStage, describeFailure, firstFailureOf } from './verdict.ts';
 
 /** How often a stage is examined, in milliseconds. A user is waiting for it, and a clone has few tasks. */
 const STEP_INTERVAL_MS = 50;
@@ -46,7 +46,7 @@ export function cloneLoop(): Loop {
     if (!isActive(clone)) return cleanUp(view, clone, context);
     const { ExpiresAt = Number.POSITIVE_INFINITY } = clone.Internal;
     const hasExpired = now >= Math.max(ExpiresAt, graceEndsAt);
-    const write = hasExpired ? cloneEnd(clone, 'canceled', 'its client has gone', now) : advance(view, clone, context);
+    const write = hasExpired ? cloneEnd(clone, 'canceled', 'its client stopped responding', now) : advance(view, clone, context);
     if (write !== undefined) return { transactions: [write], more: true };
     const isStepping = clone.Status.State === 'deploying' || clone.Status.State === 'preparing';
     return { transactions: [], recheckAt: now + (isStepping ? STEP_INTERVAL_MS : WATCH_INTERVAL_MS) };
@@ -82,7 +82,7 @@ function advance(view: View, clone: Clone, context: LoopContext): Transaction | 
     return nextStageWrite(view, clone, context);
   } catch (error) {
     if (!(error instanceof RucheError)) throw error;
-    const failure = clone.Status.Results.find(({ Failure }) => Failure !== undefined);
+    const failure = firstFailureOf(clone);
     if (failure !== undefined) return cloneEnd(clone, 'failed', describeFailure(failure), now);
     return cloneEnd(clone, 'inconclusive', plainMessageOf(error), now);
   }
@@ -149,12 +149,12 @@ function restoreCancellations(view: View, stack: string, context: LoopContext): 
 /** Returns the records that are no longer needed. The last drill with a verdict stays, because the status depends on it. */
 function expiredRecords(view: View, stack: string, now: Instant): Clone[] {
   const all = clonesOf(view, stack);
-  const isGone = ({ Spec, Status: { EndedAt = now } }: Clone) =>
+  const isDeleted = ({ Spec, Status: { EndedAt = now } }: Clone) =>
     now >= EndedAt + MIN_RECORD_MS && view.get('stack', stackId(Spec.Name)) === undefined;
   const newest = (purpose: Clone['Spec']['Purpose']) =>
     all.filter(({ Spec }) => Spec.Purpose === purpose).slice(-KEPT_RESULTS);
   const kept = hasStack(view, stack) ? [...newest('rehearsal'), ...newest('drill'), lastVerdictOf(all)] : [];
-  return all.filter((clone) => isGone(clone) && !kept.includes(clone));
+  return all.filter((clone) => isDeleted(clone) && !kept.includes(clone));
 }
 
 function hasStack(view: View, name: string): boolean {

@@ -27,7 +27,7 @@ import { nameOfService } from './selection.ts';
 const MIN_SERVICE_BYTES = 32 * 1024 ** 2;
 /** The share of a node's memory that stays available to the other tasks. */
 const SPARE_MEMORY_SHARE = 0.05;
-/** The number of nodes that are considered besides those of the stack, because each must be asked for its usage. */
+/** The number of nodes that are considered besides those of the stack, because the usage of each must be queried. */
 const MAX_OTHER_NODES = 8;
 
 /** The latest samples, by the ID of their node. */
@@ -83,9 +83,9 @@ export function placeClone(view: View, clone: Clone, plan: ClonePlan, usage: Usa
     const spareOf = (node: Node) => spareBytes.get(node) ?? 0;
     const [node] = eligible.filter((each) => spareOf(each) >= neededBytes).sort((a, b) => rankOf(b) - rankOf(a));
     if (node === undefined) {
-      const roomiest = eligible.reduce((a, b) => (spareOf(b) > spareOf(a) ? b : a));
+      const largest = eligible.reduce((a, b) => (spareOf(b) > spareOf(a) ? b : a));
       throw cloneImpossible(
-        `a copy of ${formatList(origins)} needs about ${formatBytes(neededBytes)} of memory, and no node can spare more than ${nameOf('node', roomiest)}, which has ${formatBytes(spareOf(roomiest))}`,
+        `a copy of ${formatList(origins)} needs about ${formatBytes(neededBytes)} of memory, and no node can spare more than ${nameOf('node', largest)}, which has ${formatBytes(spareOf(largest))}`,
       );
     }
     spareBytes.set(node, spareOf(node) - neededBytes);

@@ -62,7 +62,7 @@ export function planExec(
   const Services = services.map((service) => sealer.seal(release, service, false));
   const notes = checkData(services, data.snapshots, (spec, { name, isWritable }) => {
     const isOptional = (spec.Name !== target && isDisposable(spec)) || (!isWritable && !hasRecord(view, name));
-    return isOptional ? undefined : describeGap(spec, name, data);
+    if (!isOptional) throw cloneImpossible(describeGap(spec, name, data));
   });
   if (data.snapshots.length === 0)
     throw cloneImpossible(`${target} has no snapshot or backup, and it depends on no service with one`);
@@ -79,7 +79,7 @@ function withLoadCommand(view: View, service: RevisionService): RevisionService 
 
 const hasRecord = (view: View, name: string) => [...view.find('volumeRecord', 'volume', name)].length > 0;
 
-/** Reports whether the file says that the data of a service needs no copy, as for a cache. */
+/** Reports whether the file declares that the data of a service needs no copy, as for a cache. */
 function isDisposable(spec: ServiceSpec): boolean {
   const isDeclined = Object.values(protectionLabels).some((label) => spec.Labels?.[label] === OFF);
   return isDeclined && !hasSnapshots(spec) && !hasBackupSchedule(spec);
@@ -126,7 +126,7 @@ export function findRehearsal(
   return { running, proposed, tested, before, after };
 }
 
-/** A new version of a one-shot service has no result yet, so the running version tells what it is. */
+/** A new version of a one-shot service has no result yet, so it is classified by its running version. */
 function endsInRelease({ view, content }: Release, service: RevisionService): boolean {
   const live = content.Services.find((each) => nameOfService(each) === nameOfService(service));
   return runsToEnd(view, service) || (live !== undefined && runsToEnd(view, live));
@@ -148,8 +148,8 @@ export function planRehearsal(view: View, names: CloneNames, rehearsal: Rehearsa
     { Kind: 'control', Services: before.map((service) => seal(running, service)), Snapshots: [] },
   ];
   // A volume without a record is new in this release.
-  const notes = checkData([...before, ...after], data.snapshots, (spec, { name }) =>
-    isDisposable(spec) || !hasRecord(view, name) ? undefined : describeGap(spec, name, data),
-  );
+  const notes = checkData([...before, ...after], data.snapshots, (spec, { name }) => {
+    if (!isDisposable(spec) && hasRecord(view, name)) throw cloneImpossible(describeGap(spec, name, data));
+  });
   return { plan: { Stages, ...sealer.objects }, notes };
 }

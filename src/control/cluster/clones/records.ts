@@ -47,7 +47,7 @@ export interface CloneRequest {
   readonly spec: Clone['Spec'];
   /** A drill has no plan yet. */
   readonly planned?: PlannedClone;
-  /** Ends the clone at once as inconclusive, so that the list of results has the reason. */
+  /** Ends the clone immediately as inconclusive, so that the list of results has the reason. */
   readonly obstacle?: string;
   readonly principal?: string | undefined;
   readonly hasLease: boolean;

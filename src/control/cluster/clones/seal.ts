@@ -205,8 +205,7 @@ export class Sealer {
   #payload({ view }: Release, Kind: PayloadKind, OriginID: string): string {
     const origin = view.get(Kind, OriginID);
     if (origin === undefined) throw cloneImpossible(`a ${Kind} of that revision has been removed`);
-    const known = this.#payloads.get(OriginID);
-    const Name = known?.Spec.Name ?? `${this.#clone}_${this.#payloads.size + 1}`;
+    const Name = this.#payloads.get(OriginID)?.Spec.Name ?? `${this.#clone}_${this.#payloads.size + 1}`;
     const { Templating } = origin.Spec;
     const isStored = this.#store.get(Kind, OriginID) !== undefined;
     const Spec = {
@@ -246,7 +245,7 @@ function modeOf(spec: ServiceSpec): NonNullable<ServiceSpec['Mode']> {
   return { ReplicatedJob: spec.Mode?.ReplicatedJob ?? { MaxConcurrent: 1, TotalCompletions: 1 } };
 }
 
-/** Reports whether a mount leads to a path of the host, or to storage elsewhere. */
+/** Reports whether a mount is a path of the host, or storage elsewhere. */
 function needsHost(mount: Mount): boolean {
   if (mount.Type === 'tmpfs' || isTimeZoneMount(mount)) return false;
   if (mount.Type !== 'volume') return true;

@@ -3,7 +3,6 @@ import { formatList } from '../../../base/index.ts';
 import {
   type BackupSnapshot,
   describeVolumes,
-  type Explanation,
   isJob,
   type RevisionRecord,
   type RevisionService,
@@ -15,7 +14,6 @@ import {
 import type { View } from '../../../store/index.ts';
 import { staysCompleted } from '../../replicas/state/index.ts';
 import { baseRevision, contentOf, liveContent } from '../../stacks/deployment/index.ts';
-import { cloneImpossible } from './errors.ts';
 import { dataVolumesOf, type Release, type VolumeUse } from './seal.ts';
 
 export const nameOfService = ({ Spec }: RevisionService): string => Spec.Name ?? '';
@@ -94,21 +92,17 @@ export function hasDataOf({ Kind, Service, Volume }: BackupSnapshot, spec: Servi
 /**
  * Returns a note about the volumes that start empty.
  *
- * @param findGap Returns why a volume must not start empty, if it must not.
- * @throws {RucheError} `clone-impossible` for the first such volume without a snapshot.
+ * @param checkEmpty Throws if a volume must not start empty.
  */
 export function checkData(
   services: readonly RevisionService[],
   snapshots: readonly BackupSnapshot[],
-  findGap: (spec: ServiceSpec, volume: VolumeUse) => Explanation | undefined,
+  checkEmpty: (spec: ServiceSpec, volume: VolumeUse) => void,
 ): string[] {
   const uses = services.flatMap(({ Spec }) => dataVolumesOf(Spec).map((volume) => ({ Spec, volume })));
   const filled = uses.filter(({ Spec, volume }) => snapshots.some((each) => hasDataOf(each, Spec, volume.name)));
   const empty = uses.filter((use) => !filled.some(({ volume }) => volume.name === use.volume.name));
-  for (const { Spec, volume } of empty) {
-    const gap = findGap(Spec, volume);
-    if (gap !== undefined) throw cloneImpossible(gap);
-  }
+  for (const { Spec, volume } of empty) checkEmpty(Spec, volume);
   const names = [...new Set(empty.map(({ volume }) => volume.name))];
   const users = formatList([...new Set(empty.map(({ Spec }) => Spec.Name ?? ''))]);
   return names.length === 0 ? [] : [`The clone has no data in the ${describeVolumes(names)} of ${users}.`];

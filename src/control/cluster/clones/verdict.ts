@@ -14,7 +14,8 @@ import { cloneEnd, statusUpdate, withStatus } from './records.ts';
 import { nameOfService } from './selection.ts';
 import { planOf, stageOf } from './stages.ts';
 
-const IDS_AND_NUMBERS = /\w{25,}|\d+/g;
+const IDS = /\w{25,}/g;
+const NUMBERS = /\d+/g;
 
 /** Returns the write that concludes the current stage, or `undefined` while it runs. */
 export function concludeStage(view: View, clone: Clone, stack: StoredStack, now: Instant): Transaction | undefined {
@@ -40,6 +41,10 @@ export function nextStage(clone: Clone): Transaction {
 
 export function withResults(clone: Clone, results: readonly CloneResult[]): Clone {
   return withStatus(clone, { Results: [...clone.Status.Results, ...results] });
+}
+
+export function firstFailureOf({ Status }: Clone): CloneResult | undefined {
+  return Status.Results.find(({ Failure }) => Failure !== undefined);
 }
 
 export function describeFailure({ Service, Kind, Stage, Failure }: CloneResult): string {
@@ -83,13 +88,14 @@ function concludeFailure(
       if (result === undefined) return cloneEnd(failed, 'inconclusive', message, now);
       const control = planOf(clone).Stages.find(({ Kind }) => Kind === 'control');
       const hasPredecessor = control?.Services.some(({ Origin, IsJob }) => IsJob && Origin === result.Service);
-      if (!hasPredecessor) return cloneEnd(failed, 'failed', message, now);
+      // Without the log, nothing could show that the running version fails for the same reason.
+      if (!hasPredecessor || FailureLog?.State !== 'read') return cloneEnd(failed, 'failed', message, now);
       // The results are stored now, because the automatic rollback removes the tasks that they come from.
       return nextStage(failed);
     }
     case 'control': {
       const first = failureOfRelease(clone);
-      if (result === undefined || !isSameFailure(first, result))
+      if (result === undefined || FailureLog?.State !== 'read' || !isSameFailure(first, result))
         return cloneEnd(clone, 'failed', describeFailure(first), now);
       const reason = `the running version of ${first.Service} fails in the same way in a clone, which reaches nothing outside`;
       return cloneEnd(clone, 'inconclusive', reason, now);
@@ -99,9 +105,9 @@ function concludeFailure(
   }
 }
 
-function failureOfRelease({ ID, Status }: Clone): CloneResult {
-  const failure = Status.Results.findLast(({ Failure }) => Failure !== undefined);
-  assert(failure !== undefined, 'a control stage follows a failure', { id: ID });
+function failureOfRelease(clone: Clone): CloneResult {
+  const failure = firstFailureOf(clone);
+  assert(failure !== undefined, 'a control stage follows a failure', { id: clone.ID });
   return failure;
 }
 
@@ -112,7 +118,9 @@ function failureOfRelease({ ID, Status }: Clone): CloneResult {
 export function isSameFailure(a: CloneResult, b: CloneResult): boolean {
   const traceOf = ({ Service, Failure = '', Output }: CloneResult) => [
     Service,
-    ...[Failure, ...Output].map((line) => line.replaceAll(IDS_AND_NUMBERS, '')),
+    // This has the exit code.
+    Failure.replaceAll(IDS, ''),
+    ...Output.map((line) => line.replaceAll(IDS, '').replaceAll(NUMBERS, '')),
   ];
   return equalCanonical(traceOf(a), traceOf(b));
 }
