@@ -48,10 +48,11 @@ function describeProgress(view: View, { Spec, Status }: Clone): string | undefin
   if (Status.State === 'requested') return Spec.Purpose === 'drill' ? 'reading the repository' : 'choosing a node';
   if (Status.State === 'checking') return 'running the checks';
   if (Status.State !== 'deploying') return undefined;
-  const { ProgressBytes, TotalBytes } =
-    activeOperations(view).find((each) => each.Spec.Stack === Spec.Name)?.Status ?? {};
+  const restore = activeOperations(view).find((each) => each.Spec.Stack === Spec.Name);
+  const { ProgressBytes, TotalBytes } = restore?.Status ?? {};
   if (ProgressBytes && TotalBytes)
     return `restoring the data: ${Math.min(100, Math.floor((100 * ProgressBytes) / TotalBytes))}% of ${formatBytes(TotalBytes)} read`;
+  if (restore !== undefined) return 'restoring the data';
   const services = view.get('stack', stackId(Spec.Name))?.Deployment.Services ?? [];
   const pending =
     services.find(({ State }) => State === 'rolling') ?? services.find(({ State }) => State === 'waiting');

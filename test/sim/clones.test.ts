@@ -67,7 +67,9 @@ describe.each([
     for (; ; step++) {
       const counts = await run(`clone ${purpose} ${victim} ${step}`);
       if (!counts.has('branch party of a clone died')) break;
-      if (state === 'failed') expect(counts.has('branch clone passed')).toBe(false);
+      // `--yes` would deploy the release after either outcome.
+      const deploys = counts.has('branch clone passed') || counts.has('branch clone inconclusive');
+      if (state === 'failed') expect(deploys, `step ${step}`).toBe(false);
     }
     expect(step).toBeGreaterThan(10);
   });

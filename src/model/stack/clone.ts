@@ -23,7 +23,10 @@ export type ClonePurpose = (typeof clonePurposes)[number];
  * a drill is `checking`, and the clone of an exec is `open`.
  */
 const activeStates = ['requested', 'preparing', 'deploying', 'checking', 'open'] as const;
-/** An `inconclusive` clone could not show whether the release or the backup works. */
+/**
+ * An `inconclusive` clone cannot run, because it does not fit or does not work sealed. A `canceled` one was interrupted, as by the
+ * loss of its node. `--yes` deploys a release after the former, so a fault that a repetition could avoid must be the latter.
+ */
 const endStates = ['passed', 'failed', 'inconclusive', 'canceled'] as const;
 export const cloneStates = [...activeStates, ...endStates] as const;
 export type CloneState = (typeof cloneStates)[number];

@@ -47,7 +47,7 @@ export async function prepareRehearsal(
     const { plan, notes } = planRehearsal(view, names, rehearsal, data);
     return { spec, planned: { plan, notes: [...describeDoubts(data.snapshots), ...notes] } };
   } catch (error) {
-    if (!(error instanceof RucheError) || error.kind === 'forbidden' || exchange.signal.aborted) throw error;
+    if (!(error instanceof RucheError) || error.code !== 'clone-impossible') throw error;
     return { spec, obstacle: messageOf(error) };
   }
 }

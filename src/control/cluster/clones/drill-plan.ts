@@ -62,12 +62,16 @@ export function planDrill(view: View, names: CloneNames, repository: readonly Ba
   const damaged = [...Snapshots, ...extraDumps].find(({ Problem }) => Problem !== undefined);
   if (damaged?.Problem !== undefined) throw backupUnusable(damaged.Problem);
   if (Snapshots.length === 0) {
-    const reason = advise`the repository has no backup of ${names.Stack}; run: ${{ Kind: 'back-up' }}`;
+    const Service = all.find(({ Spec }) => dataVolumesOf(Spec).length > 0)?.Spec.Name;
+    if (Service === undefined) throw cloneImpossible(`${names.Stack} has no volume with data`);
+    const reason = advise`the repository has no backup of ${names.Stack}; run: ${{ Kind: 'back-up', Service }}`;
     throw hasBeenBackedUp(view, names.Stack) ? backupUnusable(reason) : cloneImpossible(reason);
   }
   const notes = checkData(services, Snapshots, (spec, { name, isWritable }) => {
     if (isWritable && hasBackupSchedule(spec))
-      throw backupUnusable(`the repository has no backup of volume ${name} of ${spec.Name}`);
+      throw backupUnusable(
+        advise`the repository has no backup of volume ${name}; run: ${{ Kind: 'back-up', Service: spec.Name ?? '' }}`,
+      );
   });
 
   const sealer = new Sealer(view, names.Name, names.Stack);

@@ -1,6 +1,13 @@
 /** The I/O of clones on the leader: finding their backups and their nodes, and running the checks of a drill. */
 import { formatShellArgument, type Instant, messageOf, plainMessageOf, RucheError } from '../../../base/index.ts';
-import { type BackupSnapshot, type Clone, type CloneResult, type CloneState, type NodeId, nameInCopy } from '../../../model/index.ts';
+import {
+  type BackupSnapshot,
+  type Clone,
+  type CloneResult,
+  type CloneState,
+  type NodeId,
+  nameInCopy,
+} from '../../../model/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
 import { findPrimary } from '../../replicas/tasks/index.ts';
 import type { JobOutcome, LeaderJob } from '../../runtime/leader-job.ts';
@@ -16,6 +23,7 @@ import { describeFailure, firstFailureOf, nextStage, withResults } from './verdi
 const MINUTE_MS = 60_000;
 /** A repository can be locked or unreachable for a moment. */
 const LISTING_ATTEMPTS = 3;
+const MAX_RECONNECT_WAIT_MS = MINUTE_MS;
 /** The output of a check is untrusted, so only its end is kept. */
 const MAX_OUTPUT_CHARACTERS = 16_384;
 const STATUS_PREFIX = 'ruche-check-status=';
@@ -82,12 +90,16 @@ export function cloneAdmissionJob(io: CloneIo, readUsage: UsageReader): LeaderJo
       if (outcome.kind === 'succeeded') return admit(view, clone, outcome.result, now);
       if (outcome.failures < LISTING_ATTEMPTS) return undefined;
       const isDrill = clone.Spec.Purpose === 'drill';
-      return cloneEnd(clone, isDrill ? 'failed' : 'inconclusive', messageOf(outcome.error), now);
+      return cloneEnd(clone, isDrill ? 'failed' : 'canceled', messageOf(outcome.error), now);
     },
   });
 }
 
-function admit(view: View, requested: Clone, { usage, backups }: Survey, now: number): Transaction {
+/** Returns `undefined` to repeat the survey. */
+function admit(view: View, requested: Clone, { usage, backups }: Survey, now: Instant): Transaction | undefined {
+  // After an election, nodes are in the state `unknown` until they reconnect. That must not count as a lack of capacity.
+  const isReconnecting = [...view.list('node')].some(({ Status }) => Status.State === 'unknown');
+  if (isReconnecting && now < requested.Status.StartedAt + MAX_RECONNECT_WAIT_MS) return undefined;
   let clone = requested;
   try {
     if (clone.Spec.Purpose === 'drill') {

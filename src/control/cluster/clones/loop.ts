@@ -46,7 +46,9 @@ export function cloneLoop(): Loop {
     if (!isActive(clone)) return cleanUp(view, clone, context);
     const { ExpiresAt = Number.POSITIVE_INFINITY } = clone.Internal;
     const hasExpired = now >= Math.max(ExpiresAt, graceEndsAt);
-    const write = hasExpired ? cloneEnd(clone, 'canceled', 'its client stopped responding', now) : advance(view, clone, context);
+    const write = hasExpired
+      ? cloneEnd(clone, 'canceled', 'its client stopped responding', now)
+      : advance(view, clone, context);
     if (write !== undefined) return { transactions: [write], more: true };
     const isStepping = clone.Status.State === 'deploying' || clone.Status.State === 'preparing';
     return { transactions: [], recheckAt: now + (isStepping ? STEP_INTERVAL_MS : WATCH_INTERVAL_MS) };
@@ -74,7 +76,7 @@ function advance(view: View, clone: Clone, context: LoopContext): Transaction | 
   const stack = view.get('stack', stackId(clone.Spec.Name));
   const isDeployed = Stage > 0 || (State !== 'requested' && State !== 'preparing');
   const loss = findLostNode(view, clone) ?? (isDeployed ? findRemoval(stack) : undefined);
-  if (loss !== undefined) return cloneEnd(clone, 'inconclusive', loss, now);
+  if (loss !== undefined) return cloneEnd(clone, 'canceled', loss, now);
   if (State === 'deploying' && stack !== undefined) return concludeStage(view, clone, stack, now);
   // The rollback of a failed stage must end before the next one starts.
   if (State !== 'preparing' || (stack !== undefined && stack.Deployment.Phase !== 'ended')) return undefined;

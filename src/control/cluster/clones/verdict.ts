@@ -85,9 +85,8 @@ function concludeFailure(
     case 'dumps':
       return cloneEnd(failed, 'inconclusive', `the running release does not start in a clone: ${message}`, now);
     case 'release': {
-      if (result === undefined) return cloneEnd(failed, 'inconclusive', message, now);
       const control = planOf(clone).Stages.find(({ Kind }) => Kind === 'control');
-      const hasPredecessor = control?.Services.some(({ Origin, IsJob }) => IsJob && Origin === result.Service);
+      const hasPredecessor = control?.Services.some(({ Origin, IsJob }) => IsJob && Origin === result?.Service);
       // Without the log, nothing could show that the running version fails for the same reason.
       if (!hasPredecessor || FailureLog?.State !== 'read') return cloneEnd(failed, 'failed', message, now);
       // The results are stored now, because the automatic rollback removes the tasks that they come from.
