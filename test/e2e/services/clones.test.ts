@@ -4,6 +4,7 @@ import { once } from 'node:events';
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
+import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type { CloneInfo } from '../../../src/contract/index.ts';
@@ -296,6 +297,17 @@ describe('clones of a shop', { ...requiresBtrfs, ...requiresRestic, ...requiresP
     await expect.poll(() => ruche('volume snapshot ls shop_data'), SLOW).toContain('left behind');
     const [command] = /ruche exec --from-trash .*/.exec((await tryRuche('status')).stdout) ?? expect.unreachable();
     expect(await ok(`${command} psql -Atc "select count(*) from orders where email like 'last@%'"`)).toBe('1');
+    await expectNoLeftovers();
+  });
+
+  test('a drain ends a clone, and its client reports that', async () => {
+    const { client, name } = await openClone();
+    const { node } = await admin.runningTask(`${name}_db`);
+    const [stderr, exit] = [text(client.stderr), once(client, 'exit')];
+    await admin.docker(`node update --availability drain ${node}`);
+    expect(await exit).toEqual([1, null]);
+    expect(await stderr).toContain(`its node ${node} is being drained`);
+    await admin.docker(`node update --availability active ${node}`);
     await expectNoLeftovers();
   });
 

@@ -4,6 +4,7 @@ import { describe, expect, test } from 'vitest';
 import { ComposeWorld } from '../../../../test/support/control/compose-world.ts';
 import {
   type CloneResult,
+  cloneId,
   findExcludedOptions,
   Permissions,
   parentStackOf,
@@ -11,10 +12,12 @@ import {
   type RevisionRecord,
   type RevisionService,
 } from '../../../model/index.ts';
+import { drillProblems } from '../../../status/clones.ts';
+import type { JobOutcome } from '../../runtime/leader-job.ts';
 import { admitPreview } from '../../stacks/deployment/index.ts';
-import { planDrill } from './drill-plan.ts';
 import { drillStateOf } from './drill-schedule.ts';
-import { parseCheckOutput, wrapCheck } from './jobs.ts';
+import { cloneAdmissionJob, parseCheckOutput, wrapCheck } from './jobs.ts';
+import { cloneCreation } from './records.ts';
 import { Sealer } from './seal.ts';
 import { nameOfService, revisionAt, runningRelease, withDependencies } from './selection.ts';
 import { isSameFailure } from './verdict.ts';
@@ -142,12 +145,36 @@ test('a check without an exit status fails', () => {
   expect(parseCheckOutput('')).toHaveProperty('Failure');
 });
 
-test('a stack that has never been backed up cannot be drilled, which is no failure of a backup', () => {
-  const world = new ComposeWorld();
-  world.up({ db: { volumes: ['data:/data'] } }, { top: { 'x-ruche': { backup: '@daily' } } });
-  expect(() => planDrill(world.view, { Name: CLONE, Stack: 'shop' }, [])).toThrow(
-    expect.objectContaining({ code: 'clone-impossible' }),
-  );
+describe('the status after a drill', () => {
+  const db = { volumes: ['data:/data'] };
+
+  /** Ends a drill with the outcome of listing the repository. */
+  function drill(outcome: JobOutcome<unknown>) {
+    const world = new ComposeWorld();
+    world.up({ db }, { top: { 'x-ruche': { backup: '@daily' } } });
+    const spec = { Name: CLONE, Stack: 'shop', Purpose: 'drill' } as const;
+    world.apply([cloneCreation(world.view, { spec, hasLease: false }, world.context.now)]);
+    const unused = () => expect.unreachable();
+    const job = cloneAdmissionJob({ listBackups: unused, runCommand: unused, now: unused }, unused);
+    world.apply([job.record(world.view, cloneId(CLONE), outcome, world.context) ?? expect.unreachable()]);
+    const problems = () => drillProblems(world.view, world.context.now, undefined);
+    return { world, problems, status: world.view.get('clone', cloneId(CLONE))?.Status };
+  }
+
+  test('has no problem if the stack has never been backed up', () => {
+    const { problems, status } = drill({ kind: 'succeeded', result: { backups: [], usage: new Map() } });
+    expect(status).toMatchObject({ State: 'inconclusive', Message: expect.stringContaining('backup now shop_db') });
+    expect(problems()).toEqual([]);
+  });
+
+  test('has a failure until the backups are turned off', () => {
+    const { world, problems } = drill({ kind: 'failed', error: new Error('wrong password'), failures: 3 });
+    world.run(5);
+    world.up({ db: { ...db, command: 'serve' } }, { top: { 'x-ruche': { backup: '@daily' } } });
+    expect(problems()).toMatchObject([{ Key: 'drill/shop' }]);
+    world.up({ db }, { top: { 'x-ruche': { backup: 'off' } } });
+    expect(problems()).toEqual([]);
+  });
 });
 
 describe('the key drill', () => {

@@ -1,6 +1,14 @@
 /** Takes each clone through its stages, and removes what it has created when it has ended. */
 import { type Instant, plainMessageOf, RucheError } from '../../../base/index.ts';
-import { CLONE_LEASE_MS, type Clone, isShuttingDown, nameOf, type StoredStack, stackId } from '../../../model/index.ts';
+import {
+  CLONE_LEASE_MS,
+  type Clone,
+  isShuttingDown,
+  type Node,
+  nameOf,
+  type StoredStack,
+  stackId,
+} from '../../../model/index.ts';
 import type { Changed, Transaction, View } from '../../../store/index.ts';
 import { operationCancellation } from '../../data/operations/index.ts';
 import { keyedLoop } from '../../runtime/keyed-loop.ts';
@@ -25,8 +33,12 @@ const MIN_RECORD_MS = 60_000;
 const KEPT_RESULTS = 10;
 /** The key of the records whose stacks have been removed. A new stack with that name must not inherit them. */
 const ORPHANS = 'orphans';
+/** The key that is marked when a node is lost. A clone must end before its tasks stop, so that its client can report the cause. */
+const LOST_NODES = 'lost-nodes';
 
 const mayEndStack = ({ table, after }: Changed) => (table === 'stack' || table === 'service') && after === undefined;
+const losesNode = ({ table, before, after }: Changed) =>
+  table === 'node' && describeLoss(before) === undefined && describeLoss(after) !== undefined;
 
 export function cloneLoop(): Loop {
   const clones = new Worklist<string>('clone');
@@ -35,6 +47,13 @@ export function cloneLoop(): Loop {
 
   const decide = (view: View, id: string, context: LoopContext): Decision => {
     const { now } = context;
+    if (id === LOST_NODES) {
+      const transactions = [...view.list('clone')].filter(isActive).flatMap((clone) => {
+        const loss = findLostNode(view, clone);
+        return loss === undefined ? [] : cloneEnd(clone, 'canceled', loss, now);
+      });
+      return { transactions };
+    }
     if (id === ORPHANS) {
       const stacks = new Set(Array.from(view.list('clone'), ({ Spec }) => Spec.Stack));
       const removed = [...stacks].filter((name) => !hasStack(view, name));
@@ -64,10 +83,11 @@ export function cloneLoop(): Loop {
     mark(changed) {
       if (changed.table === 'clone') clones.mark(changed.id);
       else if (mayEndStack(changed)) clones.mark(ORPHANS);
+      else if (losesNode(changed)) clones.mark(LOST_NODES);
     },
     decide,
   });
-  return { ...loop, dependsOn: (changed) => changed.table === 'clone' || mayEndStack(changed) };
+  return { ...loop, dependsOn: (changed) => changed.table === 'clone' || mayEndStack(changed) || losesNode(changed) };
 }
 
 function advance(view: View, clone: Clone, context: LoopContext): Transaction | undefined {
@@ -90,16 +110,17 @@ function advance(view: View, clone: Clone, context: LoopContext): Transaction | 
   }
 }
 
-/** A clone never moves, so that it cannot keep a drain or a reboot waiting. */
 function findLostNode(view: View, { Internal }: Clone): string | undefined {
-  for (const id of Object.values(Internal.Nodes ?? {})) {
-    const node = view.get('node', id);
-    if (node === undefined) return 'its node was removed';
-    if (node.Status.State === 'down') return `its node ${nameOf('node', node)} is down`;
-    if (node.Spec.Availability === 'drain' || isShuttingDown(node))
-      return `its node ${nameOf('node', node)} is being drained or shut down`;
-  }
-  return undefined;
+  const losses = Object.values(Internal.Nodes ?? {}).map((id) => describeLoss(view.get('node', id)));
+  return losses.find((loss) => loss !== undefined);
+}
+
+/** Returns why a node can no longer run a clone. A clone never moves, so that it cannot keep a drain or a reboot waiting. */
+function describeLoss(node: Node | undefined): string | undefined {
+  if (node === undefined) return 'its node was removed';
+  if (node.Status.State === 'down') return `its node ${nameOf('node', node)} is down`;
+  const isLeaving = node.Spec.Availability === 'drain' || isShuttingDown(node);
+  return isLeaving ? `its node ${nameOf('node', node)} is being drained or shut down` : undefined;
 }
 
 /** A user can remove the stack of a clone, and so can a node that is short of disk space. */
