@@ -36,6 +36,7 @@ export async function rehearse(
   print(...[...describeCloneResults(clone), describeOutcome(clone)].map(printable));
   if (clone.State === 'failed')
     print(`${name} is unchanged. A clone reaches nothing outside; if that is the cause, deploy with --no-rehearse.`);
+  if (clone.State === 'canceled') print('Run the command again, or deploy with --no-rehearse.');
   return clone;
 }
 

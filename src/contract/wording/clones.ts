@@ -41,5 +41,5 @@ export function describeOutcome({ Purpose, Stack, State, Message, DurationMs = 0
   if (State === 'failed') return `${subject} failed: ${Message}.`;
   if (Purpose === 'drill') return `${subject} has no result: ${Message}.`;
   if (State === 'inconclusive') return `The release is not rehearsed: ${Message}.`;
-  return `${subject} has ended early, because ${Message}. ${Stack} is unchanged.`;
+  return `${subject} was interrupted: ${Message}. ${Stack} is unchanged.`;
 }

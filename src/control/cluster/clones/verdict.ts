@@ -83,6 +83,8 @@ function concludeFailure(
   switch (stage.Kind) {
     case 'data':
     case 'dumps':
+      // A restore also fails if its node is lost, which can happen before that node counts as down.
+      if (result === undefined) return cloneEnd(failed, 'canceled', message, now);
       return cloneEnd(failed, 'inconclusive', `the running release does not start in a clone: ${message}`, now);
     case 'release': {
       const control = planOf(clone).Stages.find(({ Kind }) => Kind === 'control');
