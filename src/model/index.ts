@@ -936,6 +936,7 @@ export {
   type CloneResult,
   type CloneService,
   type CloneStage,
+  type CloneState,
   type CloneStatus,
   cloneId,
   clonePurposes,
