@@ -31,7 +31,7 @@ export function isAccepted(view: View, remedy: Remedy): boolean {
   try {
     return plan(view, remedy);
   } catch (error) {
-    // The planner's reason is of no use here, because the user has not asked for the command.
+    // The planner's reason is of no use here, because the user has not requested the command.
     if (error instanceof RucheError) return false;
     throw error;
   }

@@ -48,7 +48,7 @@ export class NetlinkError extends SystemCallError {
 
 /**
  * A blocking socket for the namespace that the thread is in when it is opened. The kernel handles a request during the
- * write and responds at once, so reading never waits and no sequence numbers are needed.
+ * write and responds immediately, so reading never waits and no sequence numbers are needed.
  */
 export class NetlinkSocket implements Disposable {
   readonly #fd: number;

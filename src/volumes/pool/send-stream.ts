@@ -89,7 +89,7 @@ export class SendStreamRewriter {
     return output.length === 0 ? unchanged : Buffer.concat([...output, unchanged]);
   }
 
-  /** Returns where the header or the command at `start` ends, or infinity if too little of it has arrived to tell. */
+  /** Returns where the header or the command at `start` ends, or infinity if its length has not arrived yet. */
   #endOfFrame(input: Buffer, start: number): number {
     if (!this.#hasHeader) return STREAM_HEADER_BYTES;
     if (input.length < start + COMMAND_HEADER_BYTES) return Number.POSITIVE_INFINITY;

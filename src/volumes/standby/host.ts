@@ -210,7 +210,7 @@ export class StandbyHost {
       pool.listSnapshots().some((each) => each.id === snapshotId && each.recordId === volume.recordId);
     if (parentId !== undefined && !isOfVolume(parentId)) throw refused(`snapshot ${parentId} no longer exists`);
     if (!isOfVolume(id)) await this.#store(request, input, signal);
-    await this.#ledger.noteArrival(request, signal);
+    await this.#ledger.holdReceived(request, signal);
   }
 
   async #store(request: StreamRequest, input: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<void> {

@@ -170,7 +170,7 @@ export class StandbyLedger {
   }
 
   /** Holds a snapshot that has arrived. It replaces one from an interrupted sync, but never the complete copy. */
-  noteArrival(request: Pick<StreamRequest, 'volume' | 'id' | 'parentId'>, signal: AbortSignal): Promise<void> {
+  holdReceived(request: Pick<StreamRequest, 'volume' | 'id' | 'parentId'>, signal: AbortSignal): Promise<void> {
     const { volume, id, parentId } = request;
     const { recordId } = volume;
     return this.#lock.run(async () => {
@@ -304,7 +304,7 @@ export class StandbyLedger {
 
   /**
    * Moves the snapshot of an interrupted sync to the trash, unless it is among `continuedIds`. The proof of ancestry covers
-   * only the complete copy. If the primary has returned with an older disk, that snapshot can have writes which it lacks.
+   * only the complete copy. If the primary has returned with an older disk, that snapshot can have writes that it is missing.
    */
   async #trashAbandoned(recordId: string, continuedIds: ReadonlyArray<string | undefined>): Promise<void> {
     for (const { id, isReceived, holds } of this.#snapshotsOf(recordId)) {

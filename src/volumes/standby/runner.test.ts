@@ -120,7 +120,7 @@ function start() {
       streams.push(stream);
       await hooks.onStream(stream);
       nodeOf(to).snapshots.set(id, { ...snapshot, holds: [], isReceived: true });
-      await nodeOf(to).ledger.noteArrival({ volume, id, ...(parentId && { parentId }) }, never);
+      await nodeOf(to).ledger.holdReceived({ volume, id, ...(parentId && { parentId }) }, never);
     },
     commitStandby: (id, request) => nodeOf(id).ledger.commit(request, never),
     compareSnapshot: () => expect.unreachable(),

@@ -199,7 +199,7 @@ for (const runtime of TASK_RUNTIMES)
       await expect(runShell(engine, 'true')).rejects.toThrow(/proc/);
     });
 
-    test('cannot ask for the mount options of CVE-2026-133553', async () => {
+    test('cannot request the mount options of CVE-2026-133553', async () => {
       for (const option of ['tmpcopyup', 'rro'])
         await expect(runShell(engine, 'true', { HostConfig: { Tmpfs: { '/t': option } } })).rejects.toThrow(
           'invalid option',

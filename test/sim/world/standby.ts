@@ -69,7 +69,7 @@ export function simulatedStandbyTransport(
         pool.exists = true;
         if (!pool.snapshots.has(id))
           pool.snapshots.set(id, { ...snapshot, generation: volume.generation, holds, expiresAt: 0, isReceived: true });
-        await standby.noteArrival(request, signal);
+        await standby.holdReceived(request, signal);
       });
     },
     retire: ({ nodeId, current, snapshots }, signal) =>

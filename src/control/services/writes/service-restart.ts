@@ -38,7 +38,7 @@ export function serviceRestart(view: View, service: Service, context: WriteConte
   return serviceUpdate(view, service, request, context);
 }
 
-/** Reports whether `ruche restart` would accept a service now. It asks the user before it repeats a job. */
+/** Reports whether `ruche restart` would accept a service now. Repeating a job needs a confirmation. */
 export function canRestart(view: View, service: Service): boolean {
   return findObstacle(view, service, true) === undefined;
 }

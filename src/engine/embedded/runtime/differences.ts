@@ -34,7 +34,7 @@ export interface RuntimeTraits {
   readonly chownsNullDevice: boolean;
   /** The directory in its root where it keeps compiled seccomp filters. */
   readonly seccompCache: string | undefined;
-  /** Extracts the error from its output or log. `failed` says what it was asked to run, if anything. */
+  /** Extracts the error from its output or log. `failed` describes the command that it had to run, if anything. */
   readonly errorMessage: (output: string, failed?: FailedProcess) => string;
 }
 

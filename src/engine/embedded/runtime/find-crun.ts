@@ -17,7 +17,7 @@ export interface FoundCrun {
 /**
  * Finds the distribution's crun, and decides whether new containers use it.
  *
- * @throws {RucheError} `engine-crun-unusable` if the setting demands crun in vain.
+ * @throws {RucheError} `engine-crun-unusable` if the setting requires crun, and it cannot be used.
  */
 export async function findCrun(
   setting: RuntimeSetting,

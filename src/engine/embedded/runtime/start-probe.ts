@@ -10,7 +10,7 @@ import type { Runtime } from './runtime.ts';
 /** This is not a valid container ID, so no container can have it. */
 const PROBE_ID = 'start-probe';
 
-/** The root file system is empty. A runtime looks for the command last, after it has set up everything else. */
+/** The root file system is empty. A runtime resolves the command last, after it has set up everything else. */
 const MISSING_COMMAND = '/start-probe';
 const MISSING_COMMAND_ERROR = `exec: "${MISSING_COMMAND}"`;
 
@@ -56,7 +56,7 @@ export class StartProbe {
     this.#isInDoubt = false;
   }
 
-  /** Returns false if the attempt says nothing about the runtime. */
+  /** Returns false if the attempt is inconclusive. */
   async #create(engine: Engine, runtime: Runtime): Promise<boolean> {
     const { host, launcher, cgroups } = engine;
     const bundle = this.#bundle;

@@ -9,7 +9,7 @@ import { waitForEmptyPipes, waitForRelayedExit } from '../background-children.ts
 import { mergeOutput, type OutputSource } from '../output.ts';
 import type { ExecProgress, ExecStreams, StreamOptions } from './streams.ts';
 
-/** The engine's ends of the streams that the client has asked for. */
+/** The engine's ends of the streams that the client has requested. */
 interface Ends {
   readonly stdin: Writable | null;
   readonly stdout: Readable | null;
@@ -75,7 +75,7 @@ export class RelayedPipes extends Pipes {
   readonly #logPath: string;
 
   constructor({ directory, stdin, stdout, stderr, outlivesDaemon = false, command }: StreamOptions) {
-    const stdio = [stdin, stdout, stderr].map((isWanted) => (isWanted ? 'pipe' : 'ignore'));
+    const stdio = [stdin, stdout, stderr].map((isAttached) => (isAttached ? 'pipe' : 'ignore'));
     const runtime = spawn(...command(['--debug'], []), { stdio, env: TOOL_ENVIRONMENT, detached: outlivesDaemon });
     super(runtime, runtime);
     this.#logPath = join(directory, 'log');
@@ -101,7 +101,7 @@ export class InheritedPipes extends Pipes {
       fchownSync(fd, toHostId(0), toHostId(0));
       return { fd, socket };
     };
-    const pipes = [stdin, stdout, stderr].map((isWanted, index) => (isWanted ? open(index === 0) : undefined));
+    const pipes = [stdin, stdout, stderr].map((isAttached, index) => (isAttached ? open(index === 0) : undefined));
     const stdio = pipes.map((pipe) => pipe?.fd ?? 'ignore');
     const runtime = spawn(...command([], []), { stdio, env: TOOL_ENVIRONMENT, detached: outlivesDaemon });
     unlessSpawned.move();

@@ -95,7 +95,7 @@ export function withDefaultStrategy(proposed: ProposedRevision, { sent }: Deploy
     if (!requests.get(nameOfSpec(Spec))?.HasDefaultParallelism || matches(live, service)) return service;
     const gainsTime = serviceModeKind(Spec) === 'global' || (autoscalePolicy(Spec)?.max ?? desiredReplicas(Spec)) > 2;
     const labeled = { ...service, Spec: { ...Spec, Labels: { [STRATEGY_LABEL]: 'one-then-all', ...Spec.Labels } } };
-    // After a user has removed replicas by hand, an unchanged file must remain unchanged.
+    // After a user has removed replicas manually, an unchanged file must remain unchanged.
     const needsLabel = gainsTime || matches(live, labeled);
     return needsLabel && mayReplaceTogether(labeled.Spec) ? labeled : service;
   });
