@@ -105,12 +105,8 @@ async function createRootfs(root: string, { programs, paths, entrypoint, isDebia
 
 const POSTGRES_PROGRAMS = ['postgres', 'initdb', 'pg_ctl', 'psql', 'pg_dump', 'pg_dumpall', 'pg_isready', 'pgbench'];
 
-/**
- * Imports `postgres:15` from Debian's package, or `postgres:18` from conda-forge. Only the former has the extension adminpack.
- *
- * @param hasStopSignal Must be false for a Docker Engine, which cannot import that instruction.
- */
-export async function importOfficialPostgres(socket: string, major: 15 | 18, hasStopSignal = true): Promise<void> {
+/** Imports `postgres:15` from Debian's package, or `postgres:18` from conda-forge. Only the former has the extension adminpack. */
+export async function importOfficialPostgres(socket: string, major: 15 | 18): Promise<void> {
   const prefix = major === 15 ? '/usr/lib/postgresql/15' : await installFromConda('postgresql=18');
   const modules = ['plpgsql', 'dict_snowball', 'citext', ...(major === 15 ? ['adminpack'] : [])];
   const isOwnShare = (name: string) => !['doc', 'man', 'locale', 'terminfo', 'icu', 'gtk-doc', 'info'].includes(name);
@@ -127,7 +123,7 @@ export async function importOfficialPostgres(socket: string, major: 15 | 18, has
       `ENV PATH=${prefix}/bin:/usr/bin:/bin PG_MAJOR=${major} PGDATA=/var/lib/postgresql${data}`,
       `VOLUME /var/lib/postgresql${volume}`,
       'EXPOSE 5432',
-      ...(hasStopSignal ? ['STOPSIGNAL SIGINT'] : []),
+      'STOPSIGNAL SIGINT',
       'CMD ["postgres"]',
     ],
     isDebian: major === 18,

@@ -30,7 +30,6 @@ describe('PostgreSQL on a Docker Engine', {
       image: `postgres:${major}`,
       environment: { POSTGRES_PASSWORD_FILE: '/run/secrets/password' },
       secrets: ['password'],
-      stop_signal: 'SIGINT',
       volumes: [`${volume}:/var/lib/postgresql${major < 18 ? '/data' : ''}`],
       deploy: { placement: { constraints: ['node.hostname == node2'] } },
     });
@@ -44,7 +43,7 @@ describe('PostgreSQL on a Docker Engine', {
     await writeFile(join(directory, 'password'), 'password');
     swarm = await LabSwarm.up('dbdocker', { managers: 1, workers: 1, heartbeat: 'long' });
     await swarm.switchToDockerEngine('node2');
-    for (const major of [15, 18] as const) await importOfficialPostgres(swarm.socketOf('node2'), major, false);
+    for (const major of [15, 18] as const) await importOfficialPostgres(swarm.socketOf('node1'), major);
     await createFastRepository(join(directory, 'repository'), join(directory, 'password'));
     await ruche(`backup repository set ${directory}/repository --password-file ${directory}/password`);
   }, 600_000);

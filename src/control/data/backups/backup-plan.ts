@@ -11,6 +11,7 @@ import {
   type Mount,
   type Node,
   nameOf,
+  networkVolumeMounts,
   type Service,
   type Task,
   UNTRACKED_FILES_LABEL,
@@ -166,7 +167,9 @@ function targetOf(
   if (command === undefined) return { node, slot, volumes, untracked };
 
   const opened = recordsOfSlot(view, replica.key).filter(({ NodeID }) => NodeID === node.ID);
-  if (stopStateOf(view, service.ID) === 'stopped') {
+  // A node stops a stand-in before a task gets its data, but another node would not.
+  const hasNetworkData = networkVolumeMounts(service.Spec).length > 0 || opened.some(({ IsShared }) => IsShared);
+  if (stopStateOf(view, service.ID) === 'stopped' && !hasNetworkData) {
     if (dumpsStopped) return { node, slot, volumes, dump: { command, containerId: undefined, opened } };
     const request = commandOf({ Kind: 'dump-database', Service: nameOf('service', service) });
     return `is not running, so the backup command cannot run; to start it only for a dump, run: ${request}`;

@@ -479,6 +479,23 @@ describe('the plan of a backup', () => {
     });
   });
 
+  test('never starts a server with a network volume, which a task on another node could open too', () => {
+    const DriverConfig = { Name: 'local', Options: { type: 'nfs', o: 'addr=192.0.2.1', device: ':/data' } };
+    const Mounts = [
+      { Type: 'volume', Source: 'data', Target: '/data' },
+      { Type: 'volume', Source: 'shared', Target: '/shared', VolumeOptions: { DriverConfig } },
+    ] as const;
+    const spec = (replicas: number) => ({
+      ...database({ 'ruche.backup.command': 'dump' }, replicas),
+      TaskTemplate: { ContainerSpec: { Image: 'web:1', Mounts } },
+    });
+    const { world, ID } = start(spec(1));
+    world.updateService(ID, () => spec(0));
+    world.run(30);
+    const { errors } = planBackup(world.view, world.service(ID), false, true);
+    expect(errors).toEqual(['db.1 is not running, so the backup command cannot run']);
+  });
+
   test('runs no new command in a task of an earlier spec, which may have more privileges', () => {
     const { world, ID, apply } = start(database());
     const task = world.assignedTask(ID);
