@@ -1,5 +1,6 @@
 import {
   activeOperations,
+  templateOfUpgrade,
   templatesOfMove,
   templatesOfStandby,
   templatesToPrepare,
@@ -14,7 +15,7 @@ export type TaskSource = Pick<Manager, 'readBarrier'> & { view(): View };
 /**
  * Reports whether a node has a task with a matching template. A worker gets only what its own tasks need. They include
  * the tasks that are about to move there with their volumes, those for which it is the standby, and those with which a
- * rolling update or a drain is about to replace a task.
+ * rolling update, a drain or the upgrade of a database is about to replace a task.
  *
  * It checks again after a read barrier, because a manager that is ahead of this one may have assigned the task.
  */
@@ -33,9 +34,10 @@ export async function hasTaskWith(
     if (upcomingTemplates(view, nodeId).some(matches)) return true;
     if (templatesToPrepare(view, nodeId).some(matches)) return true;
     if (templatesOfStandby(view, nodeId).some(matches)) return true;
-    return activeOperations(view)
-      .filter(({ Spec }) => Spec.Source.Kind === 'node')
-      .filter(({ Spec, Status }) => Spec.Target.NodeID === nodeId && Status.Phase === 'staging')
+    const operations = activeOperations(view).filter(({ Spec }) => Spec.Target.NodeID === nodeId);
+    if (operations.flatMap((operation) => templateOfUpgrade(view, operation) ?? []).some(matches)) return true;
+    return operations
+      .filter(({ Spec, Status }) => Spec.Source.Kind === 'node' && Status.Phase === 'staging')
       .some((move) => templatesOfMove(view, move).some(matches));
   };
   if (check()) return true;

@@ -1,6 +1,6 @@
 /** Does the leader's part in the upgrade of a database. The data itself never leaves its node. */
 import { withTimeout } from '../../base/index.ts';
-import { operationProgress, type StepInput, upgradedServiceOf, type VolumeOperationIo } from '../../control/index.ts';
+import { operationProgress, type StepInput, templateOfUpgrade, type VolumeOperationIo } from '../../control/index.ts';
 import {
   databaseMountOf,
   databaseOf,
@@ -8,7 +8,6 @@ import {
   sourceAs,
   stagedVolumeName,
   type TaskTemplate,
-  taskSpecOf,
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { withProgress } from '../backups/progress.ts';
@@ -31,20 +30,11 @@ function planOf(view: View, operation: StepInput): UpgradePlan {
   const volume = operation.Spec.Volumes[0]?.Volume;
   const old = view.template(ServiceID, SpecVersion);
   const oldMount = old?.Spec.ContainerSpec?.Mounts?.find(({ Source }) => Source === volume?.Name);
-  const { Spec = {}, Pin, Credentials } = upgradedServiceOf(view, operation) ?? {};
-  const [database, newMount] = [databaseOf(Spec), databaseMountOf(Spec)];
-  if (!volume || !old || !oldMount?.Target || !database || !newMount?.Target)
+  const next = templateOfUpgrade(view, operation);
+  const spec = next === undefined ? {} : { Labels: next.ServiceLabels ?? {}, TaskTemplate: next.Spec };
+  const [database, newMount] = [databaseOf(spec), databaseMountOf(spec)];
+  if (!volume || !old || !oldMount?.Target || !next || !database || !newMount?.Target)
     throw refused('the service or its deployment has changed');
-  const next: TaskTemplate = {
-    ServiceID,
-    SpecVersion: 0,
-    ServiceName: old.ServiceName,
-    ServiceLabels: Spec.Labels ?? {},
-    Spec: taskSpecOf(Spec),
-    ...(Credentials && { Credentials }),
-    ...(Pin && { Image: { State: 'pinned', Pin } }),
-    Internal: old.Internal,
-  };
   const staged = stagedVolumeName(volume.Name, operation.ID);
   return {
     volume,

@@ -52,7 +52,7 @@ describe('PostgreSQL on a Docker Engine', {
     await rm(directory, { recursive: true, force: true });
   });
 
-  test('is upgraded to a new major version', async () => {
+  test('is upgraded on a worker, which gets the new image from the manager', async () => {
     await deploy(15, 'data');
     await sql('create table orders as select generate_series(1, 1000) n');
     await deploy(18, 'data', '--upgrade-data', 'db');

@@ -85,7 +85,7 @@ export { recordsWrittenBy, stackVolumeLocations } from './revisions/stack-volume
 export { untrackedDataWarnings } from './revisions/untracked-data.ts';
 export { adviseMembers, awaitsCheck } from './rollout/cluster-members.ts';
 export { type CompareSnapshots, dataComparisonJob } from './rollout/data-comparison.ts';
-export { upgradedServiceOf } from './rollout/data-upgrade.ts';
+export { templateOfUpgrade } from './rollout/data-upgrade.ts';
 export { cancelDeployment, describeDataRollback, stopDeployment } from './rollout/fail-deployment.ts';
 export {
   awaitsFailureLog,

@@ -9,6 +9,8 @@ import {
   type StoredStack,
   stackId,
   type TakenSnapshot,
+  type TaskTemplate,
+  taskSpecOf,
   type VolumeOperation,
   volumesOfSnapshot,
 } from '../../../../model/index.ts';
@@ -36,7 +38,7 @@ interface Step extends WriteContext {
 }
 
 /** Returns the version of a service to which an operation upgrades its data, unless the deployment has dropped it. */
-export function upgradedServiceOf(
+function upgradedServiceOf(
   view: View,
   { ID, Spec }: Pick<VolumeOperation, 'ID' | 'Spec'>,
 ): RevisionService | undefined {
@@ -45,6 +47,28 @@ export function upgradedServiceOf(
   if (stack === undefined || upgrade === undefined) return undefined;
   const { Services } = contentOf(view, stack, latestRecord(stack).Number);
   return Services.find((service) => nameOfSpec(service.Spec) === upgrade.Service);
+}
+
+/** Returns the template that the tasks of an upgraded service will have. It is `undefined` for any other operation. */
+export function templateOfUpgrade(
+  view: View,
+  operation: Pick<VolumeOperation, 'ID' | 'Spec'>,
+): TaskTemplate | undefined {
+  const { Source } = operation.Spec;
+  const old = Source.Kind === 'upgrade' ? view.template(Source.ServiceID, Source.SpecVersion) : undefined;
+  const upgraded = old && upgradedServiceOf(view, operation);
+  if (old === undefined || upgraded === undefined) return undefined;
+  const { Spec, Pin, Credentials } = upgraded;
+  return {
+    ServiceID: old.ServiceID,
+    SpecVersion: 0,
+    ServiceName: old.ServiceName,
+    ServiceLabels: Spec.Labels ?? {},
+    Spec: taskSpecOf(Spec),
+    ...(Credentials && { Credentials }),
+    ...(Pin && { Image: { State: 'pinned', Pin } }),
+    Internal: old.Internal,
+  };
 }
 
 export function startUpgrade(
