@@ -13,7 +13,14 @@ const REPLICAS = { web: 2, jobs: 1, db: 1 };
 const TASKS_PER_STACK = 4;
 /** Each page is complete when it shows its text and has sent no request for this long. */
 const QUIET_MS = 500;
-const PAGES = { overview: ['/', 'app1_web'], stacks: ['/stacks', 'app1'], stack: ['/stacks/app1', 'app1_web'] };
+/** Any change makes the manager repeat its survey of node failures, which the overview shows. */
+const AFTER_CHANGE = 'overview after a change';
+const PAGES = {
+  overview: ['/', 'app1_web'],
+  [AFTER_CHANGE]: ['/', 'app1_web'],
+  stacks: ['/stacks', 'app1'],
+  stack: ['/stacks/app1', 'app1_web'],
+};
 
 /** Counts the CPU time of the manager that serves the page, including what it spends on the cluster meanwhile. */
 export const bench: Bench = {
@@ -28,17 +35,18 @@ export const bench: Bench = {
     const page = await cleanup.use(await launchBrowser()).newPage();
     await page.goto(link);
     await page.getByRole('link', { name: 'Overview' }).waitFor();
+    const { socket } = hostPaths(lab, { name: 'node1' });
     const cpuMs = async () => (await cluster.managerUsage())[0]?.cpuMs ?? Number.NaN;
     const running = async () => (await cluster.get<ClusterStatus>('/ruche/v1/status')).Services.RunningTasks;
 
     const measure = async (first: number, last: number) => {
-      for (let stack = first; stack <= last; stack++)
-        await createStack(hostPaths(lab, { name: 'node1' }).socket, `app${stack}`);
+      for (let stack = first; stack <= last; stack++) await createStack(socket, `app${stack}`);
       await cluster.waitFor('tasks running', last * TASKS_PER_STACK, running);
       const costs = new Map<string, number[]>();
       for (const [name, [path = '', text = '']] of Object.entries(PAGES)) {
         const samples: number[] = [];
         for (let round = 0; round <= (quick ? 3 : 10) && !signal.aborted; round++) {
+          if (name === AFTER_CHANGE) await createEmptyService(socket, `change-${last}-${round}`);
           const before = await cpuMs();
           await openPage(page, `${origin}/ui${path}`, text);
           samples.push((await cpuMs()) - before);
@@ -63,6 +71,11 @@ async function createStack(socket: string, stack: string): Promise<void> {
     const body = { Name: `${stack}_${name}`, Labels, TaskTemplate, Mode: { Replicated: { Replicas } } };
     await fetchApi(socket, '/services/create', { body });
   }
+}
+
+async function createEmptyService(socket: string, Name: string): Promise<void> {
+  const body = { Name, TaskTemplate: { ContainerSpec: { Image: 'nginx' } }, Mode: { Replicated: { Replicas: 0 } } };
+  await fetchApi(socket, '/services/create', { body });
 }
 
 async function openPage(page: Page, address: string, text: string): Promise<void> {
