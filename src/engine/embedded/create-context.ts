@@ -48,7 +48,7 @@ export interface EmbeddedEngineOptions {
   readonly version: string;
   /** Engine labels for the node description, each as `key=value`. */
   readonly labels?: readonly string[];
-  /** The runtime of containers with user namespaces. Defaults to `auto`. */
+  /** The runtime of containers with user namespaces. Defaults to `runc`. */
   readonly taskRuntime?: RuntimeSetting;
   /** Called before each start that could use crun. If it returns false, that start uses runc. */
   readonly mayUseCrun?: () => Promise<boolean>;
@@ -83,7 +83,7 @@ export async function createContext(options: EmbeddedEngineOptions): Promise<Eng
   await mkdir(runDirectory, { recursive: true, mode: 0o700 });
   const host = await readHostInfo(runDirectory, options.bootIdFile);
   const userNamespaceObstacle = await findUserNamespaceObstacle(stateDirectory);
-  const crun = await findCrun(options.taskRuntime ?? 'auto', userNamespaceObstacle, options.log);
+  const crun = await findCrun(options.taskRuntime ?? 'runc', userNamespaceObstacle, options.log);
   const programs = [host.runcPath, host.conmonPath, ...(crun.versionInUse === undefined ? [] : [crun.path])];
   const cgroups = new Cgroups({
     version: host.cgroupVersion,
