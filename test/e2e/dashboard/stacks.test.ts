@@ -211,7 +211,7 @@ describe('the stack pages', { timeout: TEST_TIMEOUT_MS }, () => {
       await page.getByLabel('Generate a random password').check();
       await submitAndDismiss('Add', result);
     }
-    await see('The services do not have the values of GREETING');
+    await see(/The changes of GREETING.* are not deployed/);
     expect(await values()).toMatch(/GREETING .* swordfish\nTOKEN .* [0-9a-f]{64}/);
     expect(await page.content()).not.toContain('swordfish');
     await button('Show GREETING').click();
