@@ -25,6 +25,27 @@ test('restarts one service at a time after its dependencies, through elections, 
   expect([world.stack.History.length, world.start([db, web]).transaction]).toEqual([1, undefined]);
 });
 
+test('after the first service, the monitor periods overlap, but only one service is down at a time', () => {
+  const world = new StackWorld();
+  const keys = ['a', 'b', 'c', 'd'];
+  const patient = { UpdateConfig: { Order: 'stop-first', Monitor: 60e9 } } as const;
+  world.deploy([
+    ...keys.map((key) => service(key, 'app:1', patient)),
+    service('e', 'app:1', { after: { b: 'started' } }),
+  ]);
+  world.agents.setBehavior('app:1', { startMs: 3_000 });
+  const isUpdating = (key: string) => world.named(key).UpdateStatus?.State === 'updating';
+  const phases = new Set<string>();
+  world.startRestart(...keys, 'e');
+  const { State } = world.finishOperation(() => {
+    phases.add([...keys, 'e'].filter(isUpdating).join(''));
+    expect(keys.filter((key) => world.running(world.named(key).ID).length === 0).length).toBeLessThan(2);
+  });
+  expect(State).toBe('succeeded');
+  expect(phases).toContain('bcd');
+  expect([...phases].filter((phase) => /a.|b.*e/.test(phase))).toEqual([]);
+});
+
 test('a failure spares the remaining services, and names them', () => {
   const world = new StackWorld();
   world.deploy([db, web]);
