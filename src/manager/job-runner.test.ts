@@ -165,6 +165,15 @@ test('ends the backoff when the input changes', async () => {
   expect(calls[1]?.input).toBe('corrected');
 });
 
+test('stores a result soon after a conflict', async () => {
+  const { calls, labels, ask, interferences, advance } = setUp();
+  await settle();
+  interferences.push(() => ask('a', 'first'));
+  calls[0]?.resolve('awaited');
+  await advance(10);
+  expect(labels('a')?.answer).toBe('awaited');
+});
+
 test('stores a result after a conflict and a rejected proposal without repeating the I/O', async () => {
   const { calls, labels, ask, interferences, advance } = setUp();
   await settle();

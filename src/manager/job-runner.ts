@@ -1,4 +1,5 @@
 import {
+  Backoff,
   backoffDelay,
   type Cancel,
   type Clock,
@@ -17,6 +18,12 @@ import { isPermanentRejection, type Proposer } from './proposer.ts';
 
 /** The delay before a rejected proposal or read barrier is retried, in milliseconds. */
 const RETRY_DELAY_MS = 1_000;
+
+/**
+ * The delay before an outcome is proposed again after a conflict. It starts short, because a busy object such as a deploying
+ * stack causes many conflicts, and a stopped service may be waiting for the outcome.
+ */
+const CONFLICT_BACKOFF = { initialMs: 10, maxMs: RETRY_DELAY_MS };
 
 /** The delay before a pure method of the job is called again after it threw, in milliseconds. That indicates a bug. */
 const BUG_DELAY_MS = 30_000;
@@ -224,18 +231,20 @@ export class JobRunner {
   async #record(key: string, state: KeyState, outcome: JobOutcome<unknown>): Promise<void> {
     const { job, view, proposer, clock, random, storeNow, log } = this.#options;
     const { signal } = state.canceled;
+    const conflicts = new Backoff(CONFLICT_BACKOFF);
     // The input is read again, because the key may be marked but not yet reconciled.
     while (!signal.aborted && this.#currentState(key) === state) {
       const transaction = job.record(view, key, outcome, { now: storeNow(), random });
       if (transaction === undefined) return;
       try {
         if ((await proposer.submit(transaction, 'control')).applied) return;
+        await sleep(clock, conflicts.next(), signal);
       } catch (error) {
         if (signal.aborted) return;
         if (isPermanentRejection(error)) throw error;
         log.warn({ job: job.name, key, error: messageOf(error) }, 'failed to commit the outcome of a leader job');
+        await sleep(clock, RETRY_DELAY_MS, signal);
       }
-      await sleep(clock, RETRY_DELAY_MS, signal);
     }
   }
 
