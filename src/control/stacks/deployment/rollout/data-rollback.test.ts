@@ -211,6 +211,27 @@ test.each([
   expect(Notes.join()).toMatch(/"ruche rollback shop 1".*"ruche rollback shop 1 --data"/);
 });
 
+test('the snapshots of two groups are taken side by side, before the release and between their tasks', () => {
+  const world = new DataWorld([db('db:1'), app('app:1')]);
+  const context = { now: world.clock.now(), random: world.random };
+  world.start([db('db:2'), app('app:2')]);
+  for (const isBetweenTasks of [false, true]) {
+    world.run(20);
+    const due = [...snapshotJob.keys(world.view)].filter((key) => snapshotJob.input(world.view, key) !== undefined);
+    const [first = '', second = ''] = new Set(due);
+    const waiting = snapshotJob.input(world.view, first);
+    expect([waiting, snapshotJob.input(world.view, second)]).toMatchObject([{ isBetweenTasks }, { isBetweenTasks }]);
+    const finish = (key: string) =>
+      world.apply([
+        snapshotJob.record(world.view, key, { kind: 'succeeded', result: [key] }, context) ?? expect.unreachable(),
+      ]);
+    finish(second);
+    expect(snapshotJob.input(world.view, first)).toEqual(waiting);
+    finish(first);
+  }
+  expect(world.finish().State).toBe('succeeded');
+});
+
 test('a recognized database that never becomes ready gets its data back, although another service has data', () => {
   const world = new DataWorld([db('db:1'), app('app:1')]);
   const images = new Map([['shop_db', { volumes: [], withChangedFiles: [], database: 'PostgreSQL' as const }]]);

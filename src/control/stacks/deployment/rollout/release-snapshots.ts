@@ -31,7 +31,6 @@ import {
   slotOfClaim,
   type TakeSnapshots,
 } from '../../../volumes/records/index.ts';
-import { stackKeys } from '../revisions/deployments.ts';
 import { latestRecord, stackOfSpec, withLatestRecord } from '../revisions/lookup.ts';
 import { recordsWrittenBy } from '../revisions/stack-volumes.ts';
 import { failDeployment } from './fail-deployment.ts';
@@ -43,6 +42,8 @@ import { withDeployment } from './progress.ts';
 const ATTEMPTS = 5;
 /** The time limit of one attempt. It is short, because a service can be stopped while it waits for its snapshot. */
 const TAKE_TIMEOUT_MS = 30_000;
+/** The number of snapshots that one release takes at a time. */
+const MAX_CONCURRENT_SNAPSHOTS = 16;
 
 /**
  * Returns a request for a pre-release snapshot of each group's volumes in the btrfs pool.
@@ -105,15 +106,40 @@ export function describeSnapshot(snapshot: ReleaseSnapshot): string {
 /** Returns a snapshot that must be taken before the release writes any service. */
 export function awaitedSnapshot(stack: StoredStack): ReleaseSnapshot | undefined {
   const { State, Snapshots } = latestRecord(stack);
-  return State === 'deploying' ? Snapshots?.find((snapshot) => snapshot.State === 'requested') : undefined;
+  return State === 'deploying' ? Snapshots?.find(isRequested) : undefined;
 }
 
-function dueSnapshot(view: View, stack: StoredStack | undefined): ReleaseSnapshot | undefined {
-  if (stack?.Deployment.Phase !== 'rollout' || stack.Deployment.Rollback !== undefined) return undefined;
-  return (
-    awaitedSnapshot(stack) ??
-    stack.Deployment.Checkpoints?.find((each) => isPreReleaseSnapshotDue(view, each))?.Snapshot
-  );
+/** Returns the snapshots that a release needs now. */
+function dueSnapshots(view: View, stack: StoredStack): ReleaseSnapshot[] {
+  const { Phase, Rollback, Checkpoints = [] } = stack.Deployment;
+  if (Phase !== 'rollout' || Rollback !== undefined) return [];
+  if (awaitedSnapshot(stack) !== undefined) return (latestRecord(stack).Snapshots ?? []).filter(isRequested);
+  return Checkpoints.filter((each) => isPreReleaseSnapshotDue(view, each)).map(({ Snapshot }) => Snapshot);
+}
+
+function isRequested({ State }: ReleaseSnapshot): boolean {
+  return State === 'requested';
+}
+
+/** The snapshots that are due together have no volume in common, so the first one identifies each. */
+function keyOf({ ID }: StoredStack, { Volumes }: ReleaseSnapshot): string {
+  return `${ID} ${Volumes[0]?.RecordID}`;
+}
+
+function requestedKeys(stack: StoredStack | undefined): string[] {
+  if (stack?.Deployment.Phase !== 'rollout') return [];
+  const { Snapshots = [] } = latestRecord(stack);
+  const betweenTasks = (stack.Deployment.Checkpoints ?? []).map(({ Snapshot }) => Snapshot);
+  return [...Snapshots, ...betweenTasks].filter(isRequested).map((snapshot) => keyOf(stack, snapshot));
+}
+
+/** Returns the snapshot with a key, if it is its turn. */
+function findRequest(view: View, key: string) {
+  const stack = view.get('stack', key.slice(0, key.lastIndexOf(' ')));
+  if (stack === undefined) return undefined;
+  const due = dueSnapshots(view, stack).slice(0, MAX_CONCURRENT_SNAPSHOTS);
+  const request = due.find((snapshot) => keyOf(stack, snapshot) === key);
+  return request && { stack, request };
 }
 
 interface SnapshotInput {
@@ -127,8 +153,8 @@ interface SnapshotInput {
 }
 
 /**
- * Takes the requested snapshots of each stack in turn. If one fails before the release has written a service, the release
- * stops, because nothing could undo what it does to the data.
+ * Takes the requested snapshots side by side, so that no stopped service waits for the snapshot of another. If one fails
+ * before the release has written a service, the release stops, because nothing could undo what it does to the data.
  */
 export function releaseSnapshotJob(take: TakeSnapshots): LeaderJob<SnapshotInput, string[]> {
   return {
@@ -136,12 +162,16 @@ export function releaseSnapshotJob(take: TakeSnapshots): LeaderJob<SnapshotInput
     timeoutMs: TAKE_TIMEOUT_MS,
     backoff: { initialMs: 1_000, maxMs: 5_000 },
     concurrency: Number.POSITIVE_INFINITY,
+    keys: (view) => [...view.list('stack')].flatMap(requestedKeys),
     // Watching the stacks is enough. When an old task stops, the deployment records that in its stack.
-    ...stackKeys,
-    input(view, id) {
-      const stack = view.get('stack', id);
-      const snapshot = dueSnapshot(view, stack);
-      if (stack === undefined || snapshot === undefined) return undefined;
+    changedKeys: ({ changes }) =>
+      changes.flatMap((change) =>
+        change.table === 'stack' ? [change.before, change.after].flatMap(requestedKeys) : [],
+      ),
+    input(view, key) {
+      const due = findRequest(view, key);
+      if (due === undefined) return undefined;
+      const { stack, request: snapshot } = due;
       return { snapshot, revision: latestRecord(stack).Number, isBetweenTasks: awaitedSnapshot(stack) === undefined };
     },
     dueAt: () => 0,
@@ -153,10 +183,10 @@ export function releaseSnapshotJob(take: TakeSnapshots): LeaderJob<SnapshotInput
         return id;
       });
     },
-    record(view, id, outcome, { now }) {
-      const stack = view.get('stack', id);
-      const request = dueSnapshot(view, stack);
-      if (stack === undefined || request === undefined) return undefined;
+    record(view, key, outcome, { now }) {
+      const due = findRequest(view, key);
+      if (due === undefined) return undefined;
+      const { stack, request } = due;
       if (outcome.kind === 'failed' && outcome.failures < ATTEMPTS) return undefined;
       const result: ReleaseSnapshot =
         outcome.kind === 'succeeded'

@@ -20,8 +20,10 @@ const conversions = ({ view }: StackWorld) => listOperations(view).flatMap(({ Sp
 function takeSnapshot(world: StackWorld): void {
   const snapshotJob = releaseSnapshotJob(() => expect.unreachable());
   const context = { now: world.clock.now(), random: world.random };
-  const write = snapshotJob.record(world.view, world.stack.ID, { kind: 'succeeded', result: ['s1'] }, context);
-  if (write !== undefined) world.apply([write]);
+  for (const key of snapshotJob.keys(world.view)) {
+    const write = snapshotJob.record(world.view, key, { kind: 'succeeded', result: ['s1'] }, context);
+    if (write !== undefined) world.apply([write]);
+  }
 }
 
 test('the volume of a job is in the pool from the start if a later service has snapshots, and stays there', () => {
