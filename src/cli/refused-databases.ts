@@ -1,6 +1,5 @@
 /** Predicts the refusals of databases from the containers that run today, which show the variables of their images. */
 import {
-  chosenDatabasePort,
   DATABASE_DIRECTORY_LABEL,
   DATABASE_SERVER_LABEL,
   databaseOf,
@@ -8,6 +7,7 @@ import {
   explicitPortLine,
   exposureOf,
   findDataDirectory,
+  findDataStore,
   findServer,
   findSharedDirectories,
   formatServer,
@@ -15,7 +15,7 @@ import {
   isIgnoredMount,
   isWithinPath,
   mountAbove,
-  publishAddressesOf,
+  portsOnAllAddresses,
   type ServiceSpec,
 } from '../model/index.ts';
 
@@ -35,7 +35,8 @@ export function databaseRefusals(spec: ServiceSpec, stack: readonly ServiceSpec[
     reason: `its database server opens the same directory as that of ${first.Name}`,
     line: 'ruche.database: "off"',
   }));
-  return [...chosenPortRefusals(spec), ...unmountedDataRefusals(spec, containers.get(spec.Name)), ...sharing];
+  const container = containers.get(spec.Name);
+  return [...unusualPortRefusals(spec, container), ...unmountedDataRefusals(spec, container), ...sharing];
 }
 
 /** Adds the labels that the next deployment will give a database. */
@@ -57,14 +58,13 @@ function unmountedDataRefusals(spec: ServiceSpec, container: ImageSettings | und
   return [{ reason, line: `deploy: {labels: {ruche.volume.ignore: ${directory}}}` }];
 }
 
-function chosenPortRefusals({ Labels, TaskTemplate, EndpointSpec }: ServiceSpec): Refusal[] {
-  const { Command = [], Args = [], Env = [] } = TaskTemplate?.ContainerSpec ?? {};
-  const environment = Object.fromEntries(Env.map((entry) => entry.split('=', 2)));
-  const addressesOf = publishAddressesOf(TaskTemplate?.ContainerSpec);
-  return (EndpointSpec?.Ports ?? []).flatMap((port) => {
-    // A usual port is listed already.
-    if (addressesOf(port).length > 0 || exposureOf(port, Labels) !== undefined) return [];
-    const exposure = chosenDatabasePort(port, [...Command, ...Args], environment);
-    return exposure === undefined ? [] : { reason: describeExposure({ port, exposure }), line: explicitPortLine(port) };
-  });
+function unusualPortRefusals(spec: ServiceSpec, container: ImageSettings | undefined): Refusal[] {
+  const product = findDataStore(spec, container ?? {});
+  if (product === undefined) return [];
+  // A usual port is listed already.
+  const ports = portsOnAllAddresses(spec).filter((port) => exposureOf(port, spec.Labels) === undefined);
+  return ports.map((port) => ({
+    reason: describeExposure({ port, exposure: { kind: 'database', product } }),
+    line: explicitPortLine(port),
+  }));
 }

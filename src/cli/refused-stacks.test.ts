@@ -139,8 +139,8 @@ test('lists the second server of a directory, but no client with the same image'
   expect(databaseLines(specs, { ...postgres, Cmd: ['psql'] })).toEqual([]);
 });
 
-test.each([{ Env: ['PGPORT=5433'] }, { Args: ['postgres', '-p', '5433'] }])('lists the port of %j', (settings) => {
-  const spec = { ...service('shop_db', 5433), TaskTemplate: { ContainerSpec: { ...settings, Mounts: [pgData] } } };
+test('lists any port of a database', () => {
+  const spec = { ...service('shop_db', 5433), TaskTemplate: { ContainerSpec: { Mounts: [pgData] } } };
   expect(databaseLines([spec])).toEqual([
     expect.stringContaining('port 25433 opens the port of PostgreSQL'),
     '    To keep that, write: "0.0.0.0:25433:5433"',

@@ -694,6 +694,7 @@ export {
   databaseOf,
   filesDataByHostname,
   findDataDirectory,
+  findDataStore,
   findServer,
   type ImageProcess,
   type ImageSettings,
@@ -701,7 +702,6 @@ export {
   type RecognizedDatabase,
   startsDatabaseOf,
 } from './service/database.ts';
-export { chosenDatabasePort } from './service/database-ports.ts';
 export {
   type DatabaseName,
   type DatabaseServer,
@@ -734,6 +734,7 @@ export {
 } from './service/exclusive.ts';
 export {
   describeExposure,
+  describePortRefusal,
   type ExposedPort,
   explicitPortLine,
   exposedPorts,

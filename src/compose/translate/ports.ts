@@ -1,9 +1,6 @@
 import { compareText } from '../../base/index.ts';
 import {
-  COMMAND,
-  chosenDatabasePort,
-  describeExposure,
-  explicitPortLine,
+  describePortRefusal,
   exposureOf,
   formatAddress,
   IPV6_LABEL,
@@ -20,31 +17,43 @@ import type { Place } from './context.ts';
 
 type ComposePort = NonNullable<ComposeService['ports']>[number];
 
-/** Translates the key `ports`, in the order of `docker stack deploy`. */
-export function translatePorts(service: ComposeService, options: ContainerOptions, list: Place): PortConfig[] {
-  if (service.ports === undefined) return [];
+interface TranslatedPorts {
+  /** They are in the order of `docker stack deploy`. */
+  readonly ports: PortConfig[];
+  /** The first port of each entry that names no address. A spec does not tell those from the ones on 0.0.0.0. */
+  readonly portsWithoutAddress: PortConfig[];
+}
+
+/** Translates the key `ports`. */
+export function translatePorts(service: ComposeService, options: ContainerOptions, list: Place): TranslatedPorts {
+  if (service.ports === undefined) return { ports: [], portsWithoutAddress: [] };
   if (service.network_mode === 'host') {
     list.warn("The service uses the node's network, so it listens there directly, and these ports have no effect.");
-    return [];
+    return { ports: [], portsWithoutAddress: [] };
   }
   // A file may publish a port once for IPv4 and once for IPv6. One port of a service covers both.
   const ports = new Map<string, PortConfig>();
+  const portsWithoutAddress: PortConfig[] = [];
   for (const { port, place } of translateAddresses(service.ports, options, list)) {
     const configs = translatePort(port, place);
     for (const config of configs)
       ports.set(`${config.PublishedPort} ${config.TargetPort} ${config.Protocol} ${config.PublishMode}`, config);
     // All ports of a published range have the same target.
-    if (!port.host_ip && configs[0] !== undefined) refuseExposure(configs[0], service, place);
+    const [first] = configs;
+    if (port.host_ip || first === undefined) continue;
+    refuseExposure(first, service, place);
+    portsWithoutAddress.push(first);
   }
   const unnumbered = service.ports.findIndex(({ published = '0' }) => published === '0');
   if (unnumbered !== -1)
     list.key(unnumbered).note('The cluster publishes this on a free port. Other services can reach it without that.');
-  return [...ports.values()].sort(
+  const sorted = [...ports.values()].sort(
     (a, b) =>
       (a.PublishedPort ?? 0) - (b.PublishedPort ?? 0) ||
       (a.TargetPort ?? 0) - (b.TargetPort ?? 0) ||
       compareText(`${a.Protocol} ${a.PublishMode}`, `${b.Protocol} ${b.PublishMode}`),
   );
+  return { ports: sorted, portsWithoutAddress };
 }
 
 /** Returns the label for a service that publishes a port on `[::]`, and thus asks for IPv6 clients. */
@@ -60,16 +69,8 @@ export function ipv6Label({ ports = [], network_mode }: ComposeService, list: Pl
  * harmless. On a cluster, every node publishes the port, and the kernel forwards it before a host firewall sees it.
  */
 function refuseExposure(port: PortConfig, service: ComposeService, place: Place): void {
-  const command = [...(service.entrypoint ?? []), ...(service.command ?? [])];
-  const exposure =
-    exposureOf(port, service.deploy?.labels) ?? chosenDatabasePort(port, command, service.environment ?? {});
-  if (exposure === undefined) return;
-  const alternative =
-    exposure.kind === 'route'
-      ? 'Remove this port, because the route and other services do not need it.'
-      : `Remove this port, because other services do not need it, and connect with "${COMMAND.portForward}".`;
-  const line = `To publish it anyway, write: ${explicitPortLine(port)}`;
-  place.reject('refused', `${describeExposure({ port, exposure })}. ${alternative} ${line}`);
+  const exposure = exposureOf(port, service.deploy?.labels);
+  if (exposure !== undefined) place.reject('refused', describePortRefusal({ port, exposure }));
 }
 
 interface PlacedPort {

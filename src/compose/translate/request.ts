@@ -16,13 +16,23 @@ export function stackRequestOf(
   const names = new Map(services.map(({ key, spec }) => [key, spec.Name ?? '']));
   return {
     Services: services.map(
-      ({ spec, dependsOn, pullPolicy, build, variableFields = {}, writtenOrders, setsParallelism }) => ({
+      ({
+        spec,
+        dependsOn,
+        pullPolicy,
+        build,
+        variableFields = {},
+        writtenOrders,
+        setsParallelism,
+        portsWithoutAddress,
+      }) => ({
         Spec: spec,
         PullPolicy: pull ?? policyOf(pullPolicy),
         ...(build !== undefined && { IsBuilt: true }),
         VariableFields: variableFields,
         DefaultOrders: ROLLOUT_BLOCKS.filter((block) => !writtenOrders?.includes(block)),
         HasDefaultParallelism: !setsParallelism,
+        ...(portsWithoutAddress !== undefined && { PortsWithoutAddress: portsWithoutAddress }),
         DependsOn: dependsOn.map(({ service, condition, isRequired, restartsDependent }) => ({
           Service: names.get(service) ?? service,
           Condition: condition,

@@ -84,7 +84,7 @@ export function translateService(
   const Mounts = mounts.map(({ mount }) => mount);
   const Networks = translateAttachments(key, service, linkAliases, place);
   const options = new ContainerOptions(service.labels);
-  const ports = translatePorts(service, options, place.key('ports'));
+  const { ports, portsWithoutAddress } = translatePorts(service, options, place.key('ports'));
   const Mode = translateMode(service, awaited.has(key), place);
   const container = translateContainer(service, options, place);
   const TaskTemplate = compact<TaskSpec>({
@@ -165,6 +165,7 @@ export function translateService(
       hasImageKey: build && service.image !== undefined,
       pullPolicy: service.pull_policy,
       writtenOrders: unlessEmpty(writtenOrders(service)),
+      portsWithoutAddress: unlessEmpty(portsWithoutAddress),
       setsParallelism: service.deploy?.update_config?.parallelism === undefined ? undefined : true,
       variableFields: unlessEmpty(variableFields(service, spec, place)),
     }),

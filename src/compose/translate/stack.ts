@@ -1,4 +1,11 @@
-import type { NetworkSpec, SecretSpec, ServiceSpec, StackProtection, VariableFields } from '../../model/index.ts';
+import type {
+  NetworkSpec,
+  PortConfig,
+  SecretSpec,
+  ServiceSpec,
+  StackProtection,
+  VariableFields,
+} from '../../model/index.ts';
 import type { Location, Note } from '../diagnostics.ts';
 import type { ComposeBuild } from '../load/schema.ts';
 
@@ -46,6 +53,8 @@ export interface StackService {
   readonly pullPolicy?: string;
   /** The blocks of the spec whose order is in the file. */
   readonly writtenOrders?: ReadonlyArray<'UpdateConfig' | 'RollbackConfig'>;
+  /** The published ports for which the file names no address. A range has only its first port here. */
+  readonly portsWithoutAddress?: readonly PortConfig[];
   /** Whether the file has `update_config.parallelism`. */
   readonly setsParallelism?: true;
   /** It is absent if no command or label has the value of a variable. */

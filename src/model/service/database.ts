@@ -91,9 +91,36 @@ export function startsDatabaseOf(spec: ServiceSpec, command: readonly string[]):
   return database !== undefined && runsServer(command, database);
 }
 
-function runsServer(words: readonly string[], database: Database): boolean {
-  const shellCommands = words.join(' ').split(/[;&|\n]/);
-  return shellCommands.some((command) => startsServer(command, database));
+function runsServer(words: readonly string[], { servers }: Database): boolean {
+  return shellCommandsOf(words).some((command) => servers.includes(startedProgram(command, servers[0]) ?? ''));
+}
+
+function shellCommandsOf(words: readonly string[]): string[] {
+  const commands = words.join(' ').split(/[;&|\n]/);
+  return commands.filter((command) => command.trim() !== '');
+}
+
+/** The other data stores whose images start a server directly, by the name of that program. */
+const OTHER_STORES: ReadonlyMap<string, string> = new Map([
+  ['cassandra', 'Cassandra'],
+  ['couchdb', 'CouchDB'],
+  ['etcd', 'etcd'],
+  ['influxd', 'InfluxDB'],
+  ['memcached', 'Memcached'],
+  ['mongod', 'MongoDB'],
+  ['mongos', 'MongoDB'],
+  ['pgbouncer', 'PgBouncer'],
+  ['redis-server', 'Redis'],
+  ['sqlservr', 'SQL Server'],
+  ['valkey-server', 'Valkey'],
+]);
+
+/** Returns the database or the cache whose server a service starts. Every port of such a service belongs to that server. */
+export function findDataStore(spec: ServiceSpec, image: ImageProcess): string | undefined {
+  if (labelValue(spec, 'ruche.database') === 'off') return undefined;
+  // A server that an earlier command starts may only assist an application in the same container.
+  const command = shellCommandsOf(effectiveCommand(spec, image)).at(-1) ?? '';
+  return recognizeDatabase(spec, image) ?? OTHER_STORES.get(startedProgram(command, image.Cmd?.[0]) ?? '');
 }
 
 /** Returns the release of the server that a service starts, if that is a recognized database. */
@@ -168,19 +195,24 @@ function effectiveCommand(spec: ServiceSpec, { Entrypoint = [], Cmd = [] }: Imag
   return [...Entrypoint, ...(Args.length > 0 ? Args : Cmd)];
 }
 
-function startsServer(command: string, { servers }: Database): boolean {
+function programOf(word: string): string {
+  return word.slice(word.lastIndexOf('/') + 1);
+}
+
+/** Returns the name of the program that a shell command starts. `usualProgram` is the one that its image is made for. */
+function startedProgram(command: string, usualProgram = ''): string | undefined {
   let previous = '';
   for (const word of command.match(/[^\s"']+/g) ?? []) {
-    const program = word.slice(word.lastIndexOf('/') + 1);
+    const program = programOf(word);
     const isOption = word.startsWith('-');
     // The official entrypoints pass a command that starts with an option to the server.
-    if (isOption && isEntrypoint(previous)) return true;
+    if (isOption && isEntrypoint(previous)) return programOf(usualProgram);
     const isArgument = isOption || word.includes('=') || USER_SWITCHES.has(previous);
     const runsRest = WRAPPERS.has(program) || USER_SWITCHES.has(program) || isEntrypoint(program);
-    if (!isArgument && !runsRest) return servers.includes(program);
+    if (!isArgument && !runsRest) return program;
     previous = program;
   }
-  return false;
+  return undefined;
 }
 
 function isEntrypoint(program: string): boolean {

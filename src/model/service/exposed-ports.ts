@@ -1,4 +1,5 @@
 /** Finds the published ports that are probably left over from development, and that would expose something on a cluster. */
+import { COMMAND } from '../commands/names.ts';
 import { type HttpRoute, httpRoutes } from '../ingress/routes.ts';
 import { publishAddressesOf } from '../labels/container.ts';
 import type { Labels } from '../labels/lookup.ts';
@@ -77,6 +78,15 @@ export function describeExposure({ port, exposure }: ExposedPort): string {
   if (exposure.kind === 'route')
     return `${subject} serves the route ${exposure.host} to everyone, without its ${exposure.guard}`;
   return `${subject} opens the port of ${exposure.product} to everyone who can reach a node, even through its firewall`;
+}
+
+/** Returns the message that refuses a port of a Compose file. */
+export function describePortRefusal(exposed: ExposedPort): string {
+  const alternative =
+    exposed.exposure.kind === 'route'
+      ? 'Remove this port, because the route and other services do not need it.'
+      : `Remove this port, because other services do not need it, and connect with "${COMMAND.portForward}".`;
+  return `${describeExposure(exposed)}. ${alternative} To publish it anyway, write: ${explicitPortLine(exposed.port)}`;
 }
 
 /** Returns the text with which a Compose file publishes a port on all addresses on purpose. */

@@ -3,7 +3,7 @@ import { configSpecSchema } from '../config/config.ts';
 import { bool, list, map, pointer, string, stringEnum, struct, uint32 } from '../json/schema.ts';
 import { networkCreateSchema } from '../network/network.ts';
 import { conflictResolutions } from '../project/directories.ts';
-import { serviceSpecSchema } from '../service/service-spec.ts';
+import { portConfigSchema, serviceSpecSchema } from '../service/service-spec.ts';
 import { checkoutRecordSchema } from './checkout.ts';
 import { dependencyConditions } from './revision.ts';
 import { revisionSourceSchema } from './source.ts';
@@ -50,6 +50,8 @@ export const stackRequestSchema = struct('ruche.StackRequest', {
       DefaultOrders: pointer(list(stringEnum('string', 'UpdateConfig', 'RollbackConfig'))),
       /** Whether the user has not written the `Parallelism` of updates, so that the manager may choose their strategy. */
       HasDefaultParallelism: bool(),
+      /** The published ports for which the user has written no address. They are refused for a database or a cache. */
+      PortsWithoutAddress: list(portConfigSchema),
       /** The names of the variables in each command and label, which plans then hide. Without it, that is unknown. */
       VariableFields: pointer(map(list(string()))),
     }),

@@ -14,6 +14,7 @@ import {
   anonymousPaths,
   filesDataByHostname,
   findDataDirectory,
+  findDataStore,
   findServer,
   imageReferenceOf,
   isMutableReference,
@@ -114,6 +115,7 @@ export async function readImageVolumes(
         databaseVersion: server?.version,
         hasHealthCheck: Boolean(settings.HealthTest?.length) || undefined,
         dataDirectory: findDataDirectory(Spec, settings),
+        dataStore: findDataStore(Spec, settings),
         filesDataByHostname: filesDataByHostname(Spec, settings) || undefined,
       });
     } catch (error) {

@@ -5,6 +5,7 @@
 import { withManualChanges } from './checkout/applied-variables.ts';
 import { withAuthors } from './checkout/input-authors.ts';
 import { withUpdatedDotenv } from './checkout/kept-variables.ts';
+import { withDatabasePortRefusals } from './effects/database-ports.ts';
 import { withIpv6Choice } from './effects/ipv6-clients.ts';
 import type { DeployRequest, PlanInputs } from './inputs.ts';
 import { withColocation } from './placement/colocation.ts';
@@ -70,6 +71,10 @@ export const PLAN_STEPS: readonly PlanStep[] = [
   { name: 'plan-data-moves', run: (proposed, { sent }) => withDataMoves(proposed, sent.Protection) },
   { name: 'colocate-services', run: colocateServices },
   { name: 'check-connections', run: withConnectionWarnings },
+  {
+    name: 'check-database-ports',
+    run: (proposed, request, { volumes }) => withDatabasePortRefusals(proposed, request, volumes?.images),
+  },
   { name: 'check-ipv6-clients', run: withIpv6Choice },
   { name: 'assign-standbys', run: withStandbyGroups },
   {

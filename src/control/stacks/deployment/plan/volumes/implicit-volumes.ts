@@ -59,6 +59,8 @@ export interface ImagePaths {
   readonly hasHealthCheck?: true | undefined;
   /** Where that database keeps its data. */
   readonly dataDirectory?: string | undefined;
+  /** The name of that database, or of another database or cache whose server the service starts. */
+  readonly dataStore?: string | undefined;
   readonly filesDataByHostname?: true | undefined;
 }
 
