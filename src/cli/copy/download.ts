@@ -1,5 +1,5 @@
 /** Copies files out of a container. Its contents are not trusted. */
-import { cp, lstat, mkdtemp, realpath, rm, stat, unlink } from 'node:fs/promises';
+import { cp, lstat, mkdtemp, realpath, rename, rm, stat, unlink } from 'node:fs/promises';
 import { dirname, join, posix, resolve } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { type DaemonAddress, readContainerPath, statContainerPath } from '../../client/index.ts';
@@ -53,12 +53,22 @@ export async function download(
     const unpacked = join(temporary, 'files');
     const archive = normalizeTar(withByteProgress('Received', await open()), asOwnFile);
     await saveExport(unpacked, archive, interrupted.signal);
-    const options = { recursive: true, verbatimSymlinks: true, preserveTimestamps: true, filter: makeRoomForLink };
-    await cp(join(unpacked, posix.basename(path)), target, options);
+    await moveOrMerge(join(unpacked, posix.basename(path)), target);
   } finally {
     process.off('SIGINT', interrupt);
     await rm(temporary, { recursive: true, force: true });
   }
+}
+
+/** Puts files in their place. If nothing is there yet, that takes one step, however many they are. */
+async function moveOrMerge(source: string, target: string): Promise<void> {
+  if ((await lstat(target).catch(undefinedIfNotFound)) === undefined) return await rename(source, target);
+  await cp(source, target, {
+    recursive: true,
+    verbatimSymlinks: true,
+    preserveTimestamps: true,
+    filter: makeRoomForLink,
+  });
 }
 
 /** `cp` cannot replace a file with a link, and it would look up a container's link on this machine to replace another one. */
