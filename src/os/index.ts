@@ -3,6 +3,8 @@
  * - After a crash, a file written with `replaceFile` has either its old or its new content.
  * - This is the only package that imports `node:child_process` or `node:ffi`, or starts worker threads.
  */
+
+export { batched } from './batched.ts';
 export { readBoot } from './boot.ts';
 export { ignoreMissing, pidsInCgroups, tryKillAll, tryRemoveCgroups } from './cgroups.ts';
 export { systemClock } from './clock.ts';

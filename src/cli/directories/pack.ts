@@ -1,10 +1,11 @@
 /** Packs the files of a project directory as an image. Equal files give an equal ID, in every checkout. */
 import { createHash } from 'node:crypto';
-import { createReadStream } from 'node:fs';
 import { computeDigest, MAX_LAYERS, parseDigest, type SavedImage, type SavedLayer } from '../../images/index.ts';
 import { BARE_HEADER, END_OF_ARCHIVE, encodeHeader, padding } from '../../images/tar/index.ts';
 import { MAX_MANIFEST_BYTES, type ProjectEntry, type ProjectManifest } from '../../model/index.ts';
+import { batched } from '../../os/index.ts';
 import { directoryError } from './errors.ts';
+import { chunksOfFile } from './read-file.ts';
 import type { Scan } from './scan.ts';
 
 /** A larger directory is spread over 16 layers, so that a change of one file sends and stores only a small part again. */
@@ -30,11 +31,10 @@ export async function packDirectory(
   const sizes = new Map(
     entries.filter(({ kind }) => kind === 'file').map(({ content, sizeBytes }) => [content, sizeBytes]),
   );
-  const contentFiles = Array.from(sources, ([name, file]) => ({
-    name,
-    sizeBytes: sizes.get(name) ?? 0,
-    read: () => readUnchanged(file, name),
-  }));
+  const contentFiles = Array.from(sources, ([name, file]) => {
+    const sizeBytes = sizes.get(name) ?? 0;
+    return { name, sizeBytes, read: () => readUnchanged(file, sizeBytes, name) };
+  });
   const isLarge = contentFiles.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0) > MAX_SINGLE_LAYER_BYTES;
   const groups = [...Map.groupBy(contentFiles, ({ name }) => (isLarge ? name[0] : '')).values()];
   const indexes = new Map(groups.flatMap((group, at) => group.map(({ name }) => [name, { layer: at + 1 }] as const)));
@@ -69,7 +69,7 @@ function keptLayer(path: string, digest: string): SavedLayer {
 }
 
 async function layerOf(contentFiles: readonly ContentFile[]): Promise<SavedLayer> {
-  async function* read(): AsyncGenerator<Buffer> {
+  async function* archive(): AsyncGenerator<Buffer> {
     for (const contentFile of contentFiles) {
       yield encodeHeader({ ...BARE_HEADER, name: contentFile.name, sizeBytes: contentFile.sizeBytes });
       yield* contentFile.read();
@@ -77,6 +77,7 @@ async function layerOf(contentFiles: readonly ContentFile[]): Promise<SavedLayer
     }
     yield END_OF_ARCHIVE;
   }
+  const read = () => batched(archive(), performance);
   const hash = createHash('sha256');
   let sizeBytes = 0;
   for await (const chunk of read()) {
@@ -86,9 +87,9 @@ async function layerOf(contentFiles: readonly ContentFile[]): Promise<SavedLayer
   return { diffId: parseDigest(`sha256:${hash.digest('hex')}`, 'the layer'), sizeBytes, isCompressed: false, read };
 }
 
-async function* readUnchanged(file: string, digest: string): AsyncGenerator<Buffer> {
+async function* readUnchanged(file: string, sizeBytes: number, digest: string): AsyncGenerator<Buffer> {
   const hash = createHash('sha256');
-  for await (const chunk of createReadStream(file)) {
+  for await (const chunk of chunksOfFile(file, sizeBytes)) {
     hash.update(chunk);
     yield chunk;
   }

@@ -1,7 +1,6 @@
 /** Lists the files of a project directory that are uploaded with a revision. */
 import { createHash } from 'node:crypto';
 import {
-  createReadStream,
   existsSync,
   lstatSync,
   readdirSync,
@@ -27,6 +26,7 @@ import type { DirectoryComparison } from '../checkout/directory.ts';
 import { modeOf } from '../project-files.ts';
 import { directoryError } from './errors.ts';
 import type { GitFiles, GitStatus } from './git.ts';
+import { chunksOfFile } from './read-file.ts';
 
 /** Each private file becomes a secret in the Raft store. */
 const MAX_PRIVATE_FILES = 100;
@@ -221,7 +221,7 @@ class Scanner {
     if (this.#totalBytes > MAX_PROJECT_BYTES)
       throw unsuitable(`${this.#directory.path} is larger than ${formatBytes(MAX_PROJECT_BYTES)}`);
     const hash = createHash('sha256');
-    for await (const chunk of createReadStream(file)) hash.update(chunk);
+    for await (const chunk of chunksOfFile(file, sizeBytes)) hash.update(chunk);
     const content = hash.digest('hex');
     this.#sources.set(content, file);
     return { content, sizeBytes };

@@ -6,7 +6,7 @@
  * application has written, and that a new version of the project would overwrite.
  */
 import { Semaphore } from '../../base/index.ts';
-import { runTask, TOOL_ENVIRONMENT } from '../../os/index.ts';
+import { batched, runTask, TOOL_ENVIRONMENT } from '../../os/index.ts';
 import { jailOf } from '../host/archive.ts';
 import type { FileChange } from './changes.ts';
 import type { AccessRequest, MergeRequest } from './merge.ts';
@@ -47,7 +47,7 @@ export async function runHelper(
     ...(operation !== 'bind' && { jail: jailOf(directory, operation === 'compare') }),
     env: TOOL_ENVIRONMENT,
     stallTimeoutMs: STALL_TIMEOUT_MS,
-    input,
+    input: input && batched(input, performance),
     signal,
   });
   const items = await helpers.run(() => Array.fromAsync(output), signal);

@@ -98,6 +98,7 @@ export async function merge(
   const skipped = new Set(kept);
   for (const { path } of changes) if (skipped.has(parentOf(path))) skipped.add(path);
   const applied = changes.filter(({ path }) => !skipped.has(path));
+  const lastUsers = new Map(applied.flatMap(({ after }) => (after?.kind === 'file' ? [[after.content, after]] : [])));
   fs.mkdirSync(staging, 0o700);
   try {
     await stageContents(staging, applied, contents);
@@ -111,7 +112,7 @@ export async function merge(
       // often gives it to the user that it then runs as.
       const owner = after.owner ?? existing ?? (user.uid === 0 ? fs.statSync(join(root, parentOf(path))) : user);
       if (after.kind !== 'directory') {
-        replaceEntry(file, after, owner, staging);
+        replaceEntry(file, after, owner, staging, lastUsers.get(after.content) === after);
       } else if (existing === undefined || before.some(({ mode }) => mode !== after.mode)) {
         fs.mkdirSync(file, { recursive: true });
         setAttributes(file, after, owner);
@@ -131,11 +132,26 @@ async function stageContents(
   const missing = new Set(files.map(({ content, sizeBytes }) => `${content} ${sizeBytes}`));
   for await (const { header, body } of readTar(contents)) {
     if (!missing.delete(`${header.name} ${header.sizeBytes}`)) continue;
-    const file = join(staging, header.name);
-    await fs.promises.writeFile(file, body());
-    if (digestOf(file) !== header.name) throw new Error('an uploaded file is damaged');
+    if ((await writeContent(join(staging, header.name), body())) !== header.name)
+      throw new Error('an uploaded file is damaged');
   }
   if (missing.size > 0) throw new Error('the uploaded files are incomplete');
+}
+
+/** Writes a file, and returns its digest. */
+async function writeContent(file: string, chunks: AsyncIterable<Buffer>): Promise<string> {
+  const hash = createHash('sha256');
+  const fd = fs.openSync(file, 'w');
+  try {
+    for await (const chunk of chunks) {
+      hash.update(chunk);
+      fs.writeFileSync(fd, chunk);
+      reportProgress();
+    }
+  } finally {
+    fs.closeSync(fd);
+  }
+  return hash.digest('hex');
 }
 
 /** Removes what the project has deleted, and what is in the way of another kind of entry. A deleted directory stays while it has files. */
@@ -161,10 +177,12 @@ function removeObsolete(root: string, changes: readonly FileChange[]): void {
     if (fs.readdirSync(directory).length === 0) fs.rmdirSync(directory);
 }
 
-function replaceEntry(file: string, entry: ProjectEntry, owner: FileOwner, staging: string): void {
+/** @param isLastUser Whether no later file has the same content, so that the staged file needs no copy. */
+function replaceEntry(file: string, entry: ProjectEntry, owner: FileOwner, staging: string, isLastUser: boolean): void {
   const temporary = join(staging, 'next');
   if (entry.kind === 'symlink') fs.symlinkSync(entry.content, temporary);
   else if (entry.content === '') fs.writeFileSync(temporary, '');
+  else if (isLastUser) fs.renameSync(join(staging, entry.content), temporary);
   else fs.copyFileSync(join(staging, entry.content), temporary, fs.constants.COPYFILE_FICLONE);
   setAttributes(temporary, entry, owner);
   fs.renameSync(temporary, file);

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { batched } from './streams.ts';
+import { batched } from './batched.ts';
 
 /** Batches chunks of 1,000 bytes that arrive at an interval. */
 async function batch(count: number, intervalMs: number) {
