@@ -5,7 +5,6 @@
 import { withManualChanges } from './checkout/applied-variables.ts';
 import { withAuthors } from './checkout/input-authors.ts';
 import { withUpdatedDotenv } from './checkout/kept-variables.ts';
-import { withDatabasePortRefusals } from './effects/database-ports.ts';
 import { withIpv6Choice } from './effects/ipv6-clients.ts';
 import type { DeployRequest, PlanInputs } from './inputs.ts';
 import { withColocation } from './placement/colocation.ts';
@@ -13,6 +12,7 @@ import { withConnectionWarnings } from './placement/connections.ts';
 import { type ProposedRevision, withFindings } from './proposed-revision.ts';
 import { resolveNames } from './request/resolve-names.ts';
 import { withComposeStartup } from './specs/compose-startup.ts';
+import { withDatabasePortRefusals } from './specs/database-ports.ts';
 import { withDefaultOverlap, withDefaultStrategy, withWrittenOrders } from './specs/update-order.ts';
 import { withDatabaseDirectories, withDumpSchedules, withHostnameQuestions } from './volumes/databases.ts';
 import { withExistingVolumes } from './volumes/existing-volumes.ts';
