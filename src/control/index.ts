@@ -362,6 +362,7 @@ export {
   awaitsCheck,
   baseRevision,
   type Caller,
+  calleesInStack,
   cancelDeployment,
   canRollBack,
   changedDatabases,

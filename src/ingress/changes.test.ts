@@ -27,14 +27,14 @@ test('requests wait only while a changing route has no task, and not for a route
   expect(waitAt(132)).toBe('30000');
 });
 
-test('the requests of a route with a task wait while its database is replaced', () => {
+test('the requests of a route with a task wait while a dependency is replaced', () => {
   const { records, plan } = routed();
   const outages = new PlannedOutages();
-  records.setChanging('web', true, 'AwaitsDatabase');
+  records.setChanging('web', true, 'AwaitsDependency');
   expect(outages.update(plan(), 0).size).toBe(0);
   records.putVersion('t1', 'web', 80, 1);
   expect(outages.update(plan(), 0).get('web._')).toBe('30000');
-  records.setChanging('web', false, 'AwaitsDatabase');
+  records.setChanging('web', false, 'AwaitsDependency');
   expect(outages.update(plan(), 0).size).toBe(0);
 });
 

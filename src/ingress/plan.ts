@@ -93,8 +93,8 @@ export interface ProxyPlan {
   readonly withdrawn: ReadonlySet<string>;
   /** The services in which a planned change is replacing a task. */
   readonly changing: ReadonlySet<ServiceId>;
-  /** The services whose database a planned change is replacing. */
-  readonly withoutDatabase: ReadonlySet<ServiceId>;
+  /** The services that call one which a planned change is replacing. */
+  readonly withoutDependency: ReadonlySet<ServiceId>;
   /** The services of which a route was left out, because it is invalid or another service has its host name. */
   readonly skipped: readonly ServiceId[];
   /** The records that `routing` was built from. */
@@ -145,9 +145,9 @@ export function planProxy(
   const servers = serversByService(tasks.filter(({ NodeID }) => !unusableNodes.has(NodeID)));
   const sources = { settings: assignment.settings, services };
   const changing = new Set(services.filter(({ AwaitsReplacement }) => AwaitsReplacement).map(({ ID }) => ID));
-  const withoutDatabase = new Set(services.filter(({ AwaitsDatabase }) => AwaitsDatabase).map(({ ID }) => ID));
+  const withoutDependency = new Set(services.filter(({ AwaitsDependency }) => AwaitsDependency).map(({ ID }) => ID));
   const routing = previous !== undefined && areSameSources(previous.sources, sources) ? previous : planRouting(sources);
-  return { ...routing, servers, withdrawn, changing, withoutDatabase, sources };
+  return { ...routing, servers, withdrawn, changing, withoutDependency, sources };
 }
 
 /** Records are immutable, so their identity shows that they have not changed. */

@@ -1,4 +1,4 @@
-// Lets requests wait while a planned change leaves a route without a task or a database. See docs/design/ingress.md#releases-without-failed-requests.
+// Lets requests wait while a planned change leaves a route without a task or a dependency. See docs/design/ingress.md#releases-without-failed-requests.
 import type { Instant } from '../base/index.ts';
 import { DEFAULT_ROUTE_WAIT_MS } from '../model/index.ts';
 import { type Backend, type ProxyPlan, serversOfBackend } from './plan.ts';
@@ -102,15 +102,15 @@ export const lateWaitingLines = [
 
 /** Decides which routes let their requests wait. */
 export class PlannedOutages {
-  /** When each backend lost its last task or its database. */
+  /** When each backend lost its last task or a dependency. */
   #since = new Map<string, Instant>();
 
   /** Returns the entries of `WAITING_MAP`. Call it with each new plan, and regularly. */
-  update({ routing, servers, changing, withoutDatabase }: ProxyPlan, now: Instant): ReadonlyMap<string, string> {
-    // A route that has lost its tasks in a crash gets the error page, even during a change of its database.
+  update({ routing, servers, changing, withoutDependency }: ProxyPlan, now: Instant): ReadonlyMap<string, string> {
+    // A route that has lost its tasks in a crash gets the error page, even during a change of a dependency.
     const mustWait = (backend: Backend) =>
-      (serversOfBackend(servers, backend).length === 0 ? changing : withoutDatabase).has(backend.serviceId);
-    const waiting = changing.size + withoutDatabase.size === 0 ? [] : routing.backends.filter(mustWait);
+      (serversOfBackend(servers, backend).length === 0 ? changing : withoutDependency).has(backend.serviceId);
+    const waiting = changing.size + withoutDependency.size === 0 ? [] : routing.backends.filter(mustWait);
     this.#since = new Map(waiting.map(({ name }) => [name, this.#since.get(name) ?? now]));
     if (waiting.length === 0) return new Map();
 

@@ -156,8 +156,8 @@ export interface ServiceInNetwork extends BaseRecord {
   readonly Routes?: readonly HttpRoute[];
   /** Set beside `Routes` while a task with `Internal.IsPlanned` is not ready yet. */
   readonly AwaitsReplacement?: true;
-  /** Set beside `Routes` while such a task belongs to a database of the same stack that has one replica. */
-  readonly AwaitsDatabase?: true;
+  /** Set beside `Routes` while such a task is the only replica of a service that this one may call. */
+  readonly AwaitsDependency?: true;
 }
 
 export interface PublishedPortRecord {

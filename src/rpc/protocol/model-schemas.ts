@@ -485,7 +485,7 @@ export const endpointRecord = typed<EndpointRecord>(
         BlocksIpv6Clients: oneOf(true),
         Routes: list(httpRoute),
         AwaitsReplacement: oneOf(true),
-        AwaitsDatabase: oneOf(true),
+        AwaitsDependency: oneOf(true),
       },
     ),
   ),

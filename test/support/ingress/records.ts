@@ -84,11 +84,11 @@ export class IngressRecords {
     });
   }
 
-  /** Sets whether a planned change is replacing a task of the service, or its database. */
+  /** Sets whether a planned change is replacing a task of the service, or a dependency. */
   setChanging(
     service: string,
     isChanging: boolean,
-    field: 'AwaitsReplacement' | 'AwaitsDatabase' = 'AwaitsReplacement',
+    field: 'AwaitsReplacement' | 'AwaitsDependency' = 'AwaitsReplacement',
   ): void {
     const record = this.map.get(endpointRecordKey({ Kind: 'service', Network, ID: service as ServiceId }));
     assert(record?.Kind === 'service');

@@ -168,7 +168,7 @@ function isSteady(view: View, relations: Relations): boolean {
 
 function replace(view: View, { service, task }: Violation, context: LoopContext): Transaction {
   const startDelay = startDelayFor(view, task, context.now, 0);
-  const isPlanned = isKnownToRun(view, task) && letsRequestsWait(view, service);
+  const isPlanned = isKnownToRun(view, task) && letsRequestsWait(view, service, [task]);
   const hasSibling = [...view.tasksOfSlot(service.ID, task.Slot)].some(
     (other) => other.ID !== task.ID && isLive(other),
   );

@@ -1,10 +1,11 @@
 /** Chooses the nodes of replacements that do not exist yet. See `prepareReplacement`. */
-import { type Node, overlapsOnlyIfListening, type Preparation, type Task } from '../../../model/index.ts';
+import type { Node, Preparation, Task } from '../../../model/index.ts';
 import type { Transaction } from '../../../store/index.ts';
 import {
   currentPreparation,
   isKnownToRun,
   lacksDownloads,
+  needsExamination,
   replaceTask,
   slotRefOf,
   staysOnItsNode,
@@ -46,7 +47,7 @@ function nextPreparation(
   if (node === undefined) return { State: 'done', SpecVersion, Since };
   const hasEverything = node.ID === task.NodeID && !lacksDownloads(view, task, SpecVersion);
   // The job that fetches also finds out whether the task listens.
-  const needsJob = !hasEverything || overlapsOnlyIfListening(view.get('service', task.ServiceID)?.Spec ?? {});
+  const needsJob = !hasEverything || needsExamination(view, view.get('service', task.ServiceID));
   const isSimulated = node.Description?.Engine?.EngineVersion === 'simulated';
   return { State: needsJob && !isSimulated ? 'fetching' : 'done', SpecVersion, Since, NodeID: node.ID };
 }

@@ -96,7 +96,7 @@ function stopPredecessors(
     return { transactions: [allOf([rejection, replaceTask(old, withPreparation(old, undefined))])] };
   }
   const noted = withNotice(task, noticeOf('stop-first', view, service, plan));
-  const replacement = letsRequestsWait(view, service) ? asPlanned(noted) : noted;
+  const replacement = letsRequestsWait(view, service, plan.tasks) ? asPlanned(noted) : noted;
   const changes = [put(replacement), ...plan.tasks.map((each) => put(withDesiredState(each, 'shutdown')))];
   return { transactions: [{ preconditions: [taskUnchanged(task), ...plan.tasks.map(taskUnchanged)], changes }] };
 }

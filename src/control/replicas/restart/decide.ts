@@ -220,7 +220,8 @@ function replace(
 
 /** Requests do not wait for a task that can only start when its node is active again. */
 function isPlannedDeparture(view: View, service: Service, task: Task): boolean {
-  if (!letsRequestsWait(view, service) || !(isKnownToRun(view, task) || isAwaitedReplacement(task))) return false;
+  if (!letsRequestsWait(view, service, [task]) || !(isKnownToRun(view, task) || isAwaitedReplacement(task)))
+    return false;
   return !isTiedToData(view, service) || isBesideMove(view, service);
 }
 

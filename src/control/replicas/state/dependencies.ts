@@ -63,7 +63,7 @@ export function dependsOnOf(view: View, { Spec }: Service): RevisionService['Dep
 type Dependencies = ReadonlyMap<string, RevisionService['DependsOn']>;
 
 /** Returns the `depends_on` of each service in the running revision, by the service's name. */
-function declaredDependencies(view: View, stack: StoredStack): Dependencies {
+export function declaredDependencies(view: View, stack: StoredStack): Dependencies {
   const revision = liveRevisionOf(stack) ?? 0;
   const declared = view.get('stackRevision', stackRevisionId(stack.Spec.Name, revision))?.Internal.Content.Services;
   return new Map(declared?.map(({ Spec, DependsOn }) => [Spec.Name ?? '', DependsOn]));

@@ -2,7 +2,14 @@
  * Says whether a replica is up. Every operation and every report that needs to know asks `replicaState`, and none of them
  * has a rule of its own. See docs/design/replica-state.md.
  */
-export { dependentsOf, dependsOnOf, hasCheck, RETRY_PERIOD_MS, ranWithoutDependency } from './dependencies.ts';
+export {
+  declaredDependencies,
+  dependentsOf,
+  dependsOnOf,
+  hasCheck,
+  RETRY_PERIOD_MS,
+  ranWithoutDependency,
+} from './dependencies.ts';
 export { describePreparation, describeReplica, describeTask, describeWait, type Explanation } from './describe.ts';
 export { findDisconnection, findDisconnections } from './disconnected.ts';
 export { crashesAmong, deployingStack, isCleanExit, isCompletion, isExpectedExit, isFailedStart } from './exits.ts';

@@ -9,6 +9,8 @@ import {
   equalCanonical,
   hasFeatureLevel,
   hasHttpRoutes,
+  hasOneReplica,
+  isAwaitedReplacement,
   isJob,
   isSameImage,
   isSoleDatabase,
@@ -19,6 +21,7 @@ import {
   pinOf,
   projectDirectories,
   type Service,
+  type ServiceSpec,
   STACK_LABEL,
   specVersionOfSlot,
   type Task,
@@ -80,8 +83,14 @@ export function prepareReplacement(
 function needsPreparation(view: View, service: Service, task: Task): boolean {
   if (!hasFeatureLevel(view, LEVEL_0_7) || isJob(service.Spec) || !isLive(task) || !isKnownToRun(view, task))
     return false;
-  if (overlapsOnlyIfListening(service.Spec)) return true;
+  if (needsExamination(view, service)) return true;
   return !staysOnItsNode(view, task) || lacksDownloads(view, task, specVersionOfSlot(service, task.Slot));
+}
+
+/** Reports whether it matters if the running task listens on a port. A database can serve its clients through a Unix socket. */
+export function needsExamination(view: View, service: Service | undefined): boolean {
+  if (service === undefined) return false;
+  return overlapsOnlyIfListening(service.Spec) || (isBehindRoutes(view, service) && !isSoleDatabase(service.Spec));
 }
 
 /** Reports whether the replacement of a task belongs on the same node, because it is global or has its data there. */
@@ -133,10 +142,29 @@ export function asUnprepared(replacement: Task, { nodeId, error }: PreparationFa
   };
 }
 
-/** Reports whether the proxies should let requests wait for a replacement that a planned change creates. */
-export function letsRequestsWait(view: View, { Spec }: Service): boolean {
-  const servesRequests = hasHttpRoutes(Spec.Labels) || isSoleDatabase(Spec);
-  return servesRequests && !isJob(Spec) && hasFeatureLevel(view, LEVEL_0_7);
+/**
+ * Reports whether the proxies should let requests wait for a replacement that a planned change creates.
+ *
+ * @param replaced The tasks that stop for it. A service without a route is awaited only if one of them can have clients.
+ */
+export function letsRequestsWait(view: View, service: Service, replaced: readonly Task[] = []): boolean {
+  if (isJob(service.Spec) || !hasFeatureLevel(view, LEVEL_0_7)) return false;
+  if (hasHttpRoutes(service.Spec.Labels)) return true;
+  const mayHaveClients = (task: Task) =>
+    isAwaitedReplacement(task) || (task.Status.State === 'running' && !isKnownSilent(view, task));
+  return replaced.some(mayHaveClients) && isBehindRoutes(view, service);
+}
+
+/** Reports whether a replicated service has no other replica to stand in while its task is replaced. */
+export function isSoleReplica(spec: ServiceSpec): boolean {
+  return spec.Mode?.Replicated !== undefined && hasOneReplica(spec);
+}
+
+/** Reports whether a service has no route and no second replica, and another service of its stack has a route. */
+function isBehindRoutes(view: View, { Spec }: Service): boolean {
+  const stack = Spec.Labels?.[STACK_LABEL];
+  if (stack === undefined || hasHttpRoutes(Spec.Labels) || !isSoleReplica(Spec)) return false;
+  return Iterator.from(view.find('service', 'stack', stack)).some((other) => hasHttpRoutes(other.Spec.Labels));
 }
 
 /** Reports whether a move is stopping tasks of a service or of its stack. Only the hold of a move stops them in order. */

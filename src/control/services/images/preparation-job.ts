@@ -1,18 +1,18 @@
 import { type Instant, messageOf, sanitizeLine } from '../../../base/index.ts';
-import {
-  type NodeExamination,
-  type NodeId,
-  type NodeQuery,
-  overlapsOnlyIfListening,
-  type Preparation,
-  type Task,
-  type TaskId,
-  type TaskTemplate,
+import type {
+  NodeExamination,
+  NodeId,
+  NodeQuery,
+  Preparation,
+  Task,
+  TaskId,
+  TaskTemplate,
 } from '../../../model/index.ts';
 import type { Commit, View } from '../../../store/index.ts';
 import {
   awaitsSecondCopy,
   currentPreparation,
+  needsExamination,
   replaceTask,
   secondCopyDeadline,
   withPreparation,
@@ -44,7 +44,7 @@ type Examine = (nodeId: NodeId, query: NodeQuery, signal: AbortSignal) => Promis
 interface Input {
   /** It is absent if the node is down or has been removed. */
   readonly request?: FetchRequest;
-  /** The running task, if the order depends on whether it listens. */
+  /** The running task, if it matters whether it listens. */
   readonly examined?: { readonly nodeId: NodeId; readonly taskId: TaskId };
   readonly since: number;
   /** Set while an image lacks its second copy. The input changes when that arrives, which starts the next attempt at once. */
@@ -118,8 +118,8 @@ function input(view: View, key: string): Input | undefined {
   const template = view.template(task.ServiceID, SpecVersion);
   if (template === undefined || template.Image?.State === 'resolving') return undefined;
   const running = nodeId === task.NodeID ? view.template(task.ServiceID, task.Internal.SpecVersion) : undefined;
-  const needsExamination = overlapsOnlyIfListening(view.get('service', task.ServiceID)?.Spec ?? {});
-  const examined = needsExamination && task.NodeID !== undefined && { nodeId: task.NodeID, taskId: task.ID };
+  const isExamined = needsExamination(view, view.get('service', task.ServiceID));
+  const examined = isExamined && task.NodeID !== undefined && { nodeId: task.NodeID, taskId: task.ID };
   const copyDeadline = secondCopyDeadline(view, template);
   const request = { nodeId, template, running };
   return { request, ...(examined && { examined }), since, ...(copyDeadline !== undefined && { copyDeadline }) };

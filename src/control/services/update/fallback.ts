@@ -166,7 +166,7 @@ function stopFirst(
     Message: 'replaced by a task that starts after the old task has stopped',
     Err: `fell back to stop-first, because the old task blocked this one: ${blocked.Status.Err}`,
   } as const;
-  const isPlanned = letsRequestsWait(view, service);
+  const isPlanned = letsRequestsWait(view, service, old);
   const startDelay = startDelayForSlot(view, old, context.now);
   return {
     preconditions: [specUnchanged(service), taskUnchanged(blocked), ...old.map(taskUnchanged)],

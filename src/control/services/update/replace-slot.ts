@@ -117,7 +117,7 @@ export function replaceSlot(
       ],
     };
   }
-  const isPlanned = letsRequestsWait(view, service);
+  const isPlanned = letsRequestsWait(view, service, live);
   const startDelay = startDelayForSlot(view, live.length > 0 ? live : tasks, context.now);
   return {
     preconditions: [specUnchanged(service), ...live.map(taskUnchanged)],

@@ -66,6 +66,7 @@ export { databaseLabels } from './plan/volumes/databases.ts';
 export type { FoundVolume, VolumeInventory } from './plan/volumes/existing-volumes.ts';
 export { seededMounts } from './plan/volumes/hidden-files.ts';
 export type { AnonymousData, ImagePaths } from './plan/volumes/implicit-volumes.ts';
+export { calleesInStack } from './revisions/callees.ts';
 export { asRevisionService, compareStack, matchesRevision, type ServiceChange } from './revisions/compare.ts';
 export { allDeployments, latestOperations, operationsInProgress, putDeployment } from './revisions/deployments.ts';
 export { liveContent, reusableCredentials } from './revisions/live-content.ts';

@@ -128,7 +128,7 @@ function decideSlot(view: View, key: SlotKey, hold: VolumeHold, context: LoopCon
   const isFinal = isJob(service.Spec) && !mayRepeatJob();
   const startDelay = startDelayFor(view, newest, context.now, 0);
   // Of all holds, only those of a move and an upgrade stop tasks in order.
-  const isPlanned = hold.Spec.StopsInOrder === true && letsRequestsWait(view, service);
+  const isPlanned = hold.Spec.StopsInOrder === true && letsRequestsWait(view, service, active);
   const replacement = { slotRef, startDelay, isPlanned };
   const replacements = hasReplacement || isFinal ? [] : [createTask(service, replacement, context)];
   const shutdowns = active.map((task) => put(withDesiredState(task, 'shutdown')));

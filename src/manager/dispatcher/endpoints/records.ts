@@ -1,5 +1,13 @@
 import { fnv1a64, RucheError } from '../../../base/index.ts';
-import { awaitsPreStop, checkedPorts, isLoadingDump, isPrimary, taskRouting } from '../../../control/index.ts';
+import {
+  awaitsPreStop,
+  calleesInStack,
+  checkedPorts,
+  isLoadingDump,
+  isPrimary,
+  taskRouting,
+} from '../../../control/index.ts';
+import { isSoleReplica } from '../../../control/replicas/tasks/index.ts';
 import {
   ACME_ACCOUNT_ID,
   allowedRanges,
@@ -26,7 +34,6 @@ import {
   isPredefinedNetwork,
   isReady,
   isSingleAddress,
-  isSoleDatabase,
   isTerminal,
   liveRevisionOf,
   MAX_HOSTNAME_LENGTH,
@@ -362,16 +369,32 @@ export function serviceRecords(
 
 function replacementOf(view: View, service: Service) {
   const awaitsReplacement = isAwaited(view, service) || isChangingMode(view, service);
-  const awaitsDatabase = siblingsOf(view, service).some(
-    (other) => isSoleDatabase(other.Spec) && isAwaited(view, other),
-  );
   return {
     ...(awaitsReplacement && { AwaitsReplacement: true as const }),
-    ...(awaitsDatabase && { AwaitsDatabase: true as const }),
+    ...(awaitsDependency(view, service) && { AwaitsDependency: true as const }),
   };
 }
 
-function isAwaited(view: View, { ID }: Service): boolean {
+function awaitsDependency(view: View, service: Service): boolean {
+  const absent = siblingsOf(view, service).filter((other) => isSoleReplica(other.Spec) && isAwaited(view, other));
+  if (absent.length === 0) return false;
+  const callees = calleesInStack(view, service.Spec.Labels?.[STACK_LABEL] ?? '')(service);
+  return absent.some(({ Spec }) => callees.has(Spec.Name ?? ''));
+}
+
+/** Returns the services with routes whose requests wait while a service is replaced. */
+export function callersOf(view: View, service: Service): Service[] {
+  const routed = isSoleReplica(service.Spec) ? siblingsOf(view, service).filter(hasRoutes) : [];
+  if (routed.length === 0) return [];
+  const calleesOf = calleesInStack(view, service.Spec.Labels?.[STACK_LABEL] ?? '');
+  return routed.filter((caller) => calleesOf(caller).has(service.Spec.Name ?? ''));
+}
+
+export function hasRoutes(service: Service): boolean {
+  return servedRoutes(service).length > 0;
+}
+
+export function isAwaited(view: View, { ID }: Service): boolean {
   for (const _task of view.find('task', 'awaitedIn', ID)) return true;
   return false;
 }

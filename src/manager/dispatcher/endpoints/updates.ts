@@ -8,7 +8,7 @@ import {
   forwardsPackets,
   hasComposeStartup,
   isAwaitedReplacement,
-  isSoleDatabase,
+  liveRevisionOf,
   type NetworkId,
   type Node,
   proxySettings,
@@ -31,8 +31,11 @@ import {
   absentServiceRecords,
   addressesInRanges,
   allRecords,
+  callersOf,
   changedNodeRecords,
   findIngressId,
+  hasRoutes,
+  isAwaited,
   isIngressInUse,
   networkRecord,
   nodeRecords,
@@ -95,7 +98,8 @@ export class EndpointUpdates {
   /** Resends the records of the services whose requests begin or cease to wait. */
   #checkWaitingRequests(changed: Changed): void {
     if (changed.table === 'task') this.#checkReplacement(changed.before, changed.after);
-    if (changed.table === 'service') this.#checkDatabase(changed.before, changed.after);
+    if (changed.table === 'service') this.#checkCallees(changed.before, changed.after);
+    if (changed.table === 'stack') this.#checkDependencies(changed.before, changed.after);
     if (changed.table === 'stack') this.#checkModeChanges(changed.before, changed.after);
     if (changed.table === 'service' && changed.after === undefined) this.#keepAwaitedRoutes(changed.before);
   }
@@ -116,18 +120,30 @@ export class EndpointUpdates {
     const [task, ...others] = [before, after].filter((each) => each !== undefined && isAwaitedReplacement(each));
     const service = task === undefined || others.length > 0 ? undefined : this.#view.get('service', task.ServiceID);
     if (service === undefined) return;
-    this.#putServices(isSoleDatabase(service.Spec) ? [service, ...siblingsOf(this.#view, service)] : [service]);
+    this.#putServices([service, ...callersOf(this.#view, service)]);
   }
 
-  /** Resends the records of a stack's services when one of them becomes its database, or ceases to be. */
-  #checkDatabase(before: Service | undefined, after: Service | undefined): void {
-    const [database, ...others] = [before, after].filter((each) => each !== undefined && isSoleDatabase(each.Spec));
-    if (database !== undefined && others.length === 0) this.#putServices(siblingsOf(this.#view, database));
+  /** Resends the records of a stack in which a task is awaited, because a new spec can change which service calls which. */
+  #checkCallees(before: Service | undefined, after: Service | undefined): void {
+    if (before?.Spec === after?.Spec) return;
+    for (const service of [before, after].filter((each) => each !== undefined)) {
+      const siblings = siblingsOf(this.#view, service);
+      // The task of a removed service can have ceased to be awaited in the same commit.
+      const wasAwaited = after === undefined && hasPlannedTask(this.#view, service);
+      if (wasAwaited || [service, ...siblings].some((each) => isAwaited(this.#view, each))) this.#putServices(siblings);
+    }
+  }
+
+  /** Resends the records of a stack in which a task is awaited when another revision provides its `depends_on`. */
+  #checkDependencies(before: StoredStack | undefined, after: StoredStack | undefined): void {
+    if ((before && liveRevisionOf(before)) === (after && liveRevisionOf(after))) return;
+    const services = [...this.#view.find('service', 'stack', (after ?? before)?.Spec.Name ?? '')];
+    if (services.some((each) => isAwaited(this.#view, each))) this.#putServices(services);
   }
 
   #putServices(services: readonly Service[]): void {
     const ingress = findIngressId(this.#view);
-    for (const service of services.filter((each) => servedRoutes(each).length > 0))
+    for (const service of services.filter(hasRoutes))
       for (const record of serviceRecords(this.#view, service, ingress)) this.#put(record);
   }
 
@@ -417,4 +433,8 @@ function beforeAndAfter<T>(
 
 function optional(record: EndpointRecord | undefined): readonly EndpointRecord[] {
   return record === undefined ? [] : [record];
+}
+
+function hasPlannedTask(view: View, { ID }: Service): boolean {
+  return Iterator.from(view.tasksOfService(ID)).some(({ Internal }) => Internal.IsPlanned);
 }

@@ -8,6 +8,11 @@ export function settingsOf(spec: ServiceSpec): string {
   return [...Command, ...Args, ...Env, ...(Healthcheck?.Test ?? [])].join(' ');
 }
 
+/** Returns the words in the settings of a service that could be host names. */
+export function wordsOf(spec: ServiceSpec): string[] {
+  return settingsOf(spec).split(/[^\w.-]+/);
+}
+
 /** Returns the names under which other services reach a service. */
 export function dnsNamesOf(spec: ServiceSpec): string[] {
   return [nameOfSpec(spec), ...taskNetworks(spec).flatMap(({ Aliases = [] }) => Aliases)];

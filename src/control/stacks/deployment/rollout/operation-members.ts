@@ -19,6 +19,7 @@ import { changeProgress } from '../../../services/update/index.ts';
 import { serviceRestart, serviceUpdate } from '../../../services/writes/index.ts';
 import { asRevisionService, specFor } from '../revisions/compare.ts';
 import type { Readiness } from '../revisions/readiness.ts';
+import { withReleaseCheck } from './release-checks.ts';
 
 /**
  * Returns the services as an operation wants them, or as its rollback does. They follow the live specs, so scaling a
@@ -65,8 +66,23 @@ export function writeMember(view: View, write: MemberWrite, context: WriteContex
     // A server that has exited with code 0 on the new content looks like a one-shot service, but the rotation has run it.
     return updateWithoutRun(view, live, spec, context, live.Internal.SkippedRun !== undefined).transaction;
   }
-  if (entry.Action === 'update') return updateWithoutRun(view, live, desired.Spec, context).transaction;
-  return serviceRestart(view, live, context, { repeats: memberOf(operation, live).MustComplete === true }).transaction;
+  const { transaction } =
+    entry.Action === 'update'
+      ? updateWithoutRun(view, live, desired.Spec, context)
+      : serviceRestart(view, live, context, { repeats: memberOf(operation, live).MustComplete === true });
+  // Requests that wait for a server must not continue before its new task listens.
+  const { Listener } = entry.Baseline ?? {};
+  return Listener === undefined
+    ? transaction
+    : withService(transaction, (service) => withReleaseCheck(service, { Listener }));
+}
+
+function withService(transaction: Transaction, update: (service: Service) => Service): Transaction {
+  const changes = transaction.changes.map((change): Change => {
+    const isService = change.kind === 'put' && change.table === 'service';
+    return isService ? { ...change, object: update(change.object) } : change;
+  });
+  return { ...transaction, changes };
 }
 
 /**
@@ -98,11 +114,7 @@ export function updateWithoutRun(
     if (isJob(spec) && JobStatus) return { ...restored, JobStatus };
     return isOneShot ? withoutRepetition(view, updated) : updated;
   };
-  const changes = write.transaction.changes.map((change): Change => {
-    const isService = change.kind === 'put' && change.table === 'service';
-    return isService ? { ...change, object: withoutRun(change.object) } : change;
-  });
-  return { ...write, transaction: { ...write.transaction, changes } };
+  return { ...write, transaction: withService(write.transaction, withoutRun) };
 }
 
 /**

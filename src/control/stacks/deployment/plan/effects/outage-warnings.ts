@@ -22,7 +22,7 @@ import {
 import type { View } from '../../../../../store/index.ts';
 import { type RouteOwners, routeHolder, routeOwners, workingTasks } from '../../../../network/ingress/index.ts';
 import { hasCheck } from '../../../../replicas/state/index.ts';
-import { isKnownReady, isLive, letsRequestsWait } from '../../../../replicas/tasks/index.ts';
+import { isKnownReady, isLive, isSoleReplica, letsRequestsWait } from '../../../../replicas/tasks/index.ts';
 import { type Warning, warningsAbout } from '../../../../runtime/write-context.ts';
 import type { ServiceChange } from '../../revisions/compare.ts';
 import { handoverWarnings, removedFirst } from '../../revisions/volume-handover.ts';
@@ -100,14 +100,17 @@ function stopWarnings(view: View, change: ServingChange, changes: readonly Servi
   const cause = causeOfStop(view, change);
   if (cause === undefined) return [];
   const routes = cause.isReplacement ? withoutWait(view, live, servedRoutes(live)) : servedRoutes(live);
+  const dependents = dependentsOf(name, changes);
+  const tasks = [...view.tasksOfService(live.ID)].filter(isLive);
+  const isAwaited = cause.isReplacement && isSoleReplica(live.Spec) && letsRequestsWait(view, live, tasks);
   const affected = [
     ...routeAddresses(routes).map(formatAddress),
     ...((live.Spec.EndpointSpec?.Ports ?? []).length > 0 ? ['its published ports'] : []),
-    ...dependentsOf(name, changes),
+    ...dependents.filter((each) => !(isAwaited && hasWaitingRoutes(each))).map(({ Spec }) => Spec.Name ?? ''),
   ];
   // If no service declares a dependency, warn about its neighbors anyway. Many files omit `depends_on`, because Swarm
   // ignores it.
-  const mayBeBackend = affected.length === 0 && servedRoutes(live).length === 0;
+  const mayBeBackend = affected.length + dependents.length === 0 && servedRoutes(live).length === 0;
   if (mayBeBackend && hasNeighbors(change, changes)) affected.push('any service that uses it');
   return affected.length === 0 ? [] : [`${name}: expect an outage for ${formatList(affected)}, because ${cause.text}`];
 }
@@ -117,12 +120,16 @@ function withoutWait(view: View, service: Service, routes: readonly HttpRoute[])
   return letsRequestsWait(view, service) ? routes.filter(({ WaitMs }) => WaitMs === 0) : routes;
 }
 
-/** Returns the names of the existing services that list a service in `depends_on`, except for jobs. */
-function dependentsOf(name: string, changes: readonly ServiceChange[]): string[] {
-  const dependents = changes.filter(
-    ({ live, desired }) => live && !isJob(live.Spec) && desired?.DependsOn.some(({ Service }) => Service === name),
+function hasWaitingRoutes(service: Service): boolean {
+  const routes = servedRoutes(service);
+  return routes.length > 0 && routes.every(({ WaitMs }) => WaitMs !== 0);
+}
+
+/** Returns the existing services that list a service in `depends_on`, except for jobs. */
+function dependentsOf(name: string, changes: readonly ServiceChange[]): Service[] {
+  return changes.flatMap(({ live, desired }) =>
+    live && !isJob(live.Spec) && desired?.DependsOn.some(({ Service }) => Service === name) ? live : [],
   );
-  return dependents.map((dependent) => dependent.name);
 }
 
 /** Reports whether another service of the stack shares a network with this one. */

@@ -19,7 +19,7 @@ import {
 import { type Finding, finding, type Warning, warning } from '../../../../runtime/write-context.ts';
 import { mountsOf } from '../../../../volumes/records/index.ts';
 import { nameOfSpec, servicesOfStack, stackOfSpec } from '../../revisions/lookup.ts';
-import { dnsNamesOf, settingsOf } from '../../revisions/service-names.ts';
+import { dnsNamesOf, settingsOf, wordsOf } from '../../revisions/service-names.ts';
 import { type ProposedRevision, withFindings } from '../proposed-revision.ts';
 import { gatewayNamesOf, isLoopbackHost, logAddressOf } from './node-local-calls.ts';
 import { isProxy, isProxyBackend, listNames } from './single-host-needs.ts';
@@ -126,10 +126,7 @@ function hasOtherChannel(client: ServiceSpec, server: ServiceSpec): boolean {
 function isUsedIndirectly(client: RevisionService, server: ServiceSpec, stack: readonly RevisionService[]): boolean {
   const dependsOn = ({ DependsOn }: RevisionService, { Name }: ServiceSpec) =>
     DependsOn.some(({ Service }) => Service === Name);
-  const namesServer = (spec: ServiceSpec) =>
-    settingsOf(spec)
-      .split(/[^\w.-]+/)
-      .some((word) => dnsNamesOf(server).includes(word));
+  const namesServer = (spec: ServiceSpec) => wordsOf(spec).some((word) => dnsNamesOf(server).includes(word));
   return stack
     .filter(({ Spec }) => shareNetwork(Spec, client.Spec) && shareNetwork(Spec, server))
     .some((middle) => dependsOn(client, middle.Spec) || dependsOn(middle, server) || namesServer(middle.Spec));
