@@ -2,12 +2,15 @@ import type { Privilege } from '../access/grant.ts';
 import type { Feature } from '../cluster/feature-level.ts';
 import { modelError } from '../errors.ts';
 import { editDistance, nearestName } from '../names.ts';
-import { findLabel, isReservedLabel, type Labels } from './lookup.ts';
+import { findLabel, isReservedLabel, type Labels, labelInGroup } from './lookup.ts';
 import { labelRegistry } from './registry.ts';
 import { type LabelRule, type LabelScope, OFF } from './rule.ts';
 
 /** Only this many characters of an unknown label are compared with the known ones, which bounds the work. */
 const MAX_COMPARED_LENGTH = 100;
+
+/** Any word can be the name of a group, so a label in a group is suggested only if it needs at most this many edits. */
+const MAX_GROUPED_DISTANCE = 2;
 
 const isOff = (rule: LabelRule, value: string) => rule.canBeOff === true && value === OFF;
 
@@ -25,7 +28,7 @@ export function checkLabels(labels: Labels | undefined, scope: LabelScope): void
         });
     } else if (isReservedLabel(label)) {
       if (rule !== undefined) throw modelError('label-wrong-scope', { label, found: scope, expected: rule.scope });
-      throw modelError('label-unknown', { label, nearest: nearestLabel(label, [scope]) });
+      throw modelError('label-unknown', { label, nearest: nearestLabel(label, scope) });
     } else if (scope === 'service' && findMisspelledLabel(label) !== undefined) {
       throw modelError('label-unknown', { label, nearest: findMisspelledLabel(label) });
     }
@@ -35,7 +38,7 @@ export function checkLabels(labels: Labels | undefined, scope: LabelScope): void
 /** Throws `label-unknown` if a label of a service or its containers has the prefix `ruche.` but is not defined. */
 export function checkLabelIsKnown(label: string): void {
   if (isReservedLabel(label) && findLabel(label) === undefined)
-    throw modelError('label-unknown', { label, nearest: nearestLabel(label, ['service', 'container']) });
+    throw modelError('label-unknown', { label, nearest: nearestLabel(label, 'service') });
 }
 
 /** Returns the label that a key such as `Ruche.volume.standby` was meant to be. Without its prefix, it would be ignored. */
@@ -53,11 +56,18 @@ export function resemblesRuche(word: string): boolean {
   return word.length <= 'ruche'.length + 1 && (hasSameLetters || editDistance(lowered, 'ruche') <= 1);
 }
 
-function nearestLabel(label: string, scopes: readonly LabelScope[]): string | undefined {
+/** A Compose file can have the labels of a service and of its containers in either place, so both are candidates there. */
+function nearestLabel(label: string, scope: LabelScope): string | undefined {
+  const scopes: readonly LabelScope[] =
+    scope === 'service' || scope === 'container' ? ['service', 'container'] : [scope];
   const candidates = Object.entries(labelRegistry)
     .filter(([name, rule]) => scopes.includes(rule.scope) && isReservedLabel(name))
     .map(([name]) => name);
-  return nearestName(label.slice(0, MAX_COMPARED_LENGTH), candidates);
+  const compared = label.slice(0, MAX_COMPARED_LENGTH);
+  const inGroup = candidates
+    .map((name) => labelInGroup(name, compared.split('.').at(-2)))
+    .filter((name) => findLabel(name) !== undefined && editDistance(compared, name) <= MAX_GROUPED_DISTANCE);
+  return nearestName(compared, [...candidates, ...inGroup]);
 }
 
 /** Yields the labels of a scope that need a feature level. */

@@ -35,6 +35,10 @@ test('reads typed values, and the default of an absent label', () => {
 });
 
 test.each([
+  ['service', 'ruche.http.basicauth', 'x', 'did you mean "ruche.http.basic-auth"?'],
+  ['container', 'ruche.http.basicauth', 'x', 'did you mean "ruche.http.basic-auth"?'],
+  ['service', 'ruche.http.basicauth.users', 'x', 'did you mean "ruche.http.basic-auth"?'],
+  ['service', 'ruche.http.admin.basicauth', 'x', 'did you mean "ruche.http.admin.basic-auth"?'],
   ['service', 'ruche.drain.oder', 'x', 'did you mean "ruche.drain.order"?'],
   ['container', 'ruche.anything', 'x', 'unknown label "ruche.anything"'],
   ['service', 'ruche.drain.order', 'start-last', 'must be one of stop-first, start-first, not "start-last"'],
