@@ -6,6 +6,7 @@
 import { assert, type Instant } from '../../../../base/index.ts';
 import {
   isJob,
+  isScheduled,
   type RevisionService,
   type Service,
   type ServiceProgress,
@@ -141,6 +142,13 @@ export function isUnfinished(
   { Name, Action, State }: ServiceProgress,
 ): boolean {
   return !tolerated.has(Name) && Action !== 'remove' && State !== 'failed' && readiness.get(Name)?.state !== 'settled';
+}
+
+/** Reports whether a job that the deployment has started has a running task. */
+export function isJobRunning({ view, live, stack }: RolloutState, { Name, Action }: ServiceProgress): boolean {
+  const service = live.get(Name);
+  if (service === undefined || stack.Operation !== undefined || Action === 'none' || Action === 'remove') return false;
+  return isJob(service.Spec) && !isScheduled(service.Spec) && view.taskTotals(service.ID).running > 0;
 }
 
 /** Reports whether a service is about to take a route over from another one, or to give one up. */

@@ -377,3 +377,30 @@ test('keeps a failed task until its log is stored, and stores the log without co
   expect(world.finish().State).toBe('rolled-back');
   expect(world.stack.Deployment.FailureLog).toEqual({ State: 'read', Lines: ['no table !'] });
 });
+
+describe('a service that fails while a migration runs', () => {
+  function failDuringMigration(durationMs: number) {
+    const world = new StackWorld();
+    const cache = service('cache', 'cache:1', { TaskTemplate: { RestartPolicy: { Condition: 'none' } } });
+    world.deploy([...shop(), cache]);
+    world.agents.setBehavior('job:long', { exitsAfterMs: durationMs });
+    world.start([...shop({ migrate: 'job:long', web: 'web:2' }), cache], { TimeoutSeconds: 120 });
+    world.run(5);
+    const [migration = expect.unreachable()] = world.running(world.named('migrate').ID);
+    world.agents.exit(world.assignedTask(world.named('cache').ID), 1);
+    world.run(10);
+    expect(world.record.State).toBe('deploying');
+    const images = new Set<string | undefined>();
+    const { Failure } = world.finish(() => images.add(world.images.web));
+    expect([Failure?.Service, [...images]]).toEqual(['shop_cache', ['web:1']]);
+    return world.view.get('task', migration.ID)?.Status.State;
+  }
+
+  test('fails the release only when the migration has finished, and nothing else starts', () => {
+    expect(failDuringMigration(60_000)).toBe('complete');
+  });
+
+  test('waits no longer than the timeout of the deployment', () => {
+    expect(failDuringMigration(3_600_000)).not.toBe('complete');
+  });
+});

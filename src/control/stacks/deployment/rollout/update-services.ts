@@ -40,6 +40,7 @@ import { applyVerdict, checkRelaxation } from './release-checks.ts';
 import { removesBeforeVerdict } from './removal-monitor.ts';
 import {
   desiredOf,
+  isJobRunning,
   isOptional,
   isTransferDue,
   isUnfinished,
@@ -95,7 +96,7 @@ export class RolloutStep {
     for (const entry of this.#inState('rolling', 'done')) this.#observe(entry);
     // A rollback restores as many services as it can before it gives up.
     const failed = this.#findFailure();
-    if (failed !== undefined && state.kind === 'release') return this.#fail(failed);
+    if (failed !== undefined && state.kind === 'release') return this.#failAfterJobs(failed);
 
     for (const entry of this.#inState('rolling', 'done')) this.#relaxCheck(entry);
     for (const { Name, Action } of this.#inState('waiting')) if (Action !== 'remove') this.#advance(Name);
@@ -287,6 +288,15 @@ export class RolloutStep {
 
   #findFailure(): ServiceProgress | undefined {
     return this.#inState('failed').find(({ Name }) => !isOptional(this.#state, Name));
+  }
+
+  /** A rollback stops the jobs of its release, and half a migration fits neither version. Nothing else starts meanwhile. */
+  #failAfterJobs(culprit: ServiceProgress): StoredStack {
+    const jobs = this.#inState('rolling').filter((entry) => isJobRunning(this.#state, entry));
+    if (jobs.length === 0 || this.#isOverdue(this.#updated(), jobs)) return this.#fail(culprit);
+    const message = `it may finish first, although ${culprit.Name} has failed`;
+    for (const job of jobs) this.#set(withState(job, 'rolling', { message }));
+    return this.#updated();
   }
 
   #fail(culprit: ServiceProgress): StoredStack {
