@@ -53,6 +53,8 @@ export class CertificateStore {
   #isComplete = false;
   /** The certificates in HAProxy's files, by host name. */
   #loaded: Map<string, string> | undefined;
+  /** Set if HAProxy had no files, as after a reboot, until it has been given the certificates of the managers. */
+  #isStarting = false;
   readonly #rejected = new Map<string, string>();
   #fallback: string | undefined;
   /** The result of `hostsWithHttp2`. A change always comes with a reload, which applies it to the loaded certificates. */
@@ -65,6 +67,23 @@ export class CertificateStore {
   /** Why HAProxy did not accept the newest certificate of a host name. It keeps serving the previous one. */
   get rejected(): ReadonlyMap<string, string> {
     return this.#rejected;
+  }
+
+  /** Whether the first certificates of the managers are still missing in HAProxy. */
+  async isStarting(): Promise<boolean> {
+    this.#loaded ??= await this.#readFiles();
+    return this.#isStarting;
+  }
+
+  /** Whether the managers have sent all certificates, and the password files before them. */
+  get isComplete(): boolean {
+    return this.#isComplete;
+  }
+
+  /** Must be called when HAProxy has everything that the managers had sent. */
+  async finishStart(): Promise<void> {
+    if (this.#isStarting) await this.#haproxy.remove(paths.starting);
+    this.#isStarting = false;
   }
 
   update({ put, hosts }: CertificateUpdate): void {
@@ -205,7 +224,9 @@ export class CertificateStore {
 
   async #readFiles(): Promise<Map<string, string>> {
     const loaded = new Map<string, string>();
-    for (const line of ((await this.#haproxy.read(paths.certificateList)) ?? '').split('\n')) {
+    const list = await this.#haproxy.read(paths.certificateList);
+    this.#isStarting = list === undefined || (await this.#haproxy.read(paths.starting)) !== undefined;
+    for (const line of (list ?? '').split('\n')) {
       const host = line.split(' ').at(-1);
       if (host) loaded.set(host, ((await this.#haproxy.read(fileOf(host))) ?? '').trimEnd());
     }

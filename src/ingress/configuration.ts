@@ -65,6 +65,8 @@ export const paths = {
   prefixes: 'prefixes.map',
   restricted: 'restricted.map',
   health: 'health.map',
+  /** Exists until HAProxy has been given its first certificates, so that a daemon that restarts knows that too. */
+  starting: 'starting',
   certificateList: 'certificates.list',
   certificates: 'certificates',
   defaultCertificateList: 'default.list',
@@ -449,6 +451,7 @@ const healthLines = [
   `${respond(503, 'This node reaches no other node.')} if is_health_check { ${HEALTH} -m str isolated }`,
   `${respond(503, 'This node is shutting down.')} if is_health_check { ${HEALTH} -m str stopping }`,
   `${respond(503, 'This node has no daemon, and its routes are outdated.')} if is_health_check { ${HEALTH} -m str outdated }`,
+  `${respond(503, 'This node is waiting for its certificates.')} if is_health_check { ${HEALTH} -m str starting }`,
   `${respond(200, 'OK')} hdr Ruche-Proxy-State %[${HEALTH}] if is_health_check`,
 ];
 

@@ -247,8 +247,9 @@ export class IngressProxy {
   async #runPass(): Promise<boolean> {
     try {
       const plan = this.#currentPlan();
+      const { isComplete } = this.#certificates;
       if (plan === undefined) await this.#stop();
-      else await this.#reconcile(await this.#selectRoutes(plan));
+      else await this.#reconcile(await this.#selectRoutes(plan), isComplete);
       this.#failedPasses = 0;
       return true;
     } catch (error) {
@@ -303,7 +304,8 @@ export class IngressProxy {
     this.#setReport(undefined);
   }
 
-  async #reconcile(requested: ProxyPlan): Promise<void> {
+  /** @param hasAllSecrets Whether all certificates and password files had arrived when this pass began. */
+  async #reconcile(requested: ProxyPlan, hasAllSecrets: boolean): Promise<void> {
     this.#mayBeRunning = true;
     let worker = await this.#findWorker();
     const plan = worker ? await withKeptPorts(requested, worker.servers, this.#host.sourceAddress) : requested;
@@ -327,6 +329,8 @@ export class IngressProxy {
     let hasMoreCertificates = false;
     if (worker === undefined) this.#drains.clear();
     else hasMoreCertificates = await this.#maintainWorker(worker, plan, desired);
+    if (hasAllSecrets && worker !== undefined && !hasMoreCertificates && this.#pendingReload === undefined)
+      await this.#certificates.finishStart();
     await this.#reconcileFailover(plan);
     this.#publishReport(this.#loadProblem ?? accessLogProblem(plan));
     // The loop leaves a short pause between two passes.
@@ -337,8 +341,14 @@ export class IngressProxy {
   async #reconcileFailover(plan: ProxyPlan): Promise<void> {
     if (this.#input === undefined || this.#isClosed) return;
     const { records, nodeId } = this.#input;
-    const checks = planRouteChecks(records, nodeId, plan, this.#host.sourceAddress);
+    const isStarting = await this.#lacksCertificates(plan);
+    const checks = { ...planRouteChecks(records, nodeId, plan, this.#host.sourceAddress), isStarting };
     await this.#failover.reconcile(planFailover(records, nodeId), checks, planZone(records, nodeId));
+  }
+
+  /** Visitors would get TLS errors from this node. A cluster without HTTPS needs no manager after a reboot. */
+  async #lacksCertificates({ routing }: ProxyPlan): Promise<boolean> {
+    return (await this.#certificates.isStarting()) && routing.backends.some(({ route }) => route.Tls !== 'off');
   }
 
   /** Finishes drains and applies certificates, which needs no reload. Returns whether more certificates are waiting. */
@@ -449,6 +459,8 @@ export class IngressProxy {
   async #renderFiles(plan: ProxyPlan): Promise<ReadonlyMap<string, string>> {
     return new Map([
       ...renderConfiguration(plan, this.#host),
+      ...((await this.#certificates.isStarting()) ? [[paths.starting, ''] as const] : []),
+      ...((await this.#lacksCertificates(plan)) ? [[paths.health, 'state starting\n'] as const] : []),
       [WAITING_MAP, renderMap(this.#entries.waiting)],
       [VERSIONS_MAP, renderMap(this.#entries.versions)],
       [paths.passwordFiles, savedUsers(plan.routing)],

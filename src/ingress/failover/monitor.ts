@@ -103,6 +103,7 @@ function renderSettings(
     peers: peers.join(' '),
     routes: checks.routes.map((tasks) => tasks.join(',')).join(' '),
     is_sample: Number(checks.isSample),
+    is_starting: Number(checks.isStarting === true),
     task_source: checks.source,
     other_proxies: checks.otherProxies.join(' '),
     health_path: HEALTH_PATH,

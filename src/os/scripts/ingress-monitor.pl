@@ -326,7 +326,7 @@ sub run_takeover {
 sub priority_of {
   my ($can_serve, $holds, $is_isolated, $route_state) = @_;
   return INELIGIBLE if !$can_serve;
-  return OUTDATED_PRIORITY + ($holds ? HOLDER_BONUS : 0) if !$is_isolated && $route_state eq 'outdated';
+  return OUTDATED_PRIORITY + ($holds ? HOLDER_BONUS : 0) if !$is_isolated && $route_state =~ /^(outdated|starting)$/;
   return PARTIAL_PRIORITY + ($holds ? HOLDER_BONUS : 0) if !$is_isolated && $route_state eq 'partial';
   return $settings{ $holds ? 'holder_priority' : 'standby_priority' } if !$is_isolated;
   my $may_be_last_survivor = $round - $gateway_seen < GATEWAY_ROUNDS && $round >= $other_holder_until;
@@ -354,10 +354,10 @@ while (!$is_stopping && read_settings()) {
   my $is_isolated = $silent_rounds >= PEER_ROUNDS;
   my $has_daemon = has_daemon();
   my @routes = $has_daemon ? () : split(' ', $settings{routes});
-  my $route_state = check_routes($has_daemon, @routes);
+  my $route_state = $settings{is_starting} ? 'starting' : check_routes($has_daemon, @routes);
   my $health = health_of(scalar(@peers), $silent_rounds, $route_state);
   my $can_serve = update_proxy($health);
-  publish_dns_overrides($can_serve && $health !~ /^(isolated|stopping|outdated)$/) if $settings{dns_overrides};
+  publish_dns_overrides($can_serve && $health !~ /^(isolated|stopping|outdated|starting)$/) if $settings{dns_overrides};
   my $address = $settings{address} && inet_aton($settings{address});
   my $holds = $address && source_for($address) eq $address;
   if ($address) {

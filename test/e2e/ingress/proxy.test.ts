@@ -758,6 +758,40 @@ test('before version 3.0, only a host with an h2c route prefers HTTP/2', async (
   expect(await protocols()).toEqual(['h2', usual]);
 });
 
+test('a proxy that starts without its files fails the health check until it has all certificates', async () => {
+  const health = plain('any.test', { path: HEALTH_PATH });
+  const status = () => readFile(join(directory, 'failover/status'), 'utf8').catch(() => '');
+  const hosts = Array.from({ length: 30 }, (_, index) => `h${index}.test`);
+  const put = await Promise.all(hosts.map((host) => certificate(host)));
+  records.putService('web', { host: 'h29.test', port });
+  await startTask('web', 1);
+  await apply();
+  expect(await statusOf(health)).toBe(503);
+  await expect.poll(status).toContain('health starting');
+
+  // Neither a restart of the daemon nor a part of the certificates ends that.
+  proxy.close();
+  proxy = newProxy();
+  proxy.updateCertificates({ put: put.slice(0, 1) });
+  await reload('other');
+  expect(await statusOf(health)).toBe(503);
+
+  proxy.updateCertificates({ put, hosts });
+  await waitForStatus(health);
+  expect(await serverOf(secure('h29.test'))).toBe('t1');
+
+  // A new daemon finds the certificates in HAProxy, so it needs no manager.
+  proxy.close();
+  proxy = newProxy();
+  await reload('third');
+  expect(await statusOf(health)).toBe(200);
+});
+
+test('a proxy without an HTTPS route passes the health check without a manager', async () => {
+  await reload('web');
+  expect(await statusOf(plain('any.test', { path: HEALTH_PATH }))).toBe(200);
+});
+
 test('a new daemon takes over the running HAProxy, with its servers and certificates', async () => {
   records.putService('web', { host: 'a.test', port });
   const stopFirst = await startTask('web', 1);

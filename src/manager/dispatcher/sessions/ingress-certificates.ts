@@ -45,9 +45,10 @@ export class CertificatePublisher {
       return;
     }
     this.#subscribers.add(session);
-    send(session, [...this.#options.view.list('certificate')], this.#hosts());
     for (const name of new Set([...this.#options.view.list('service')].flatMap(passwordSecretsOf)))
       this.#sendPasswordFile([session], name);
+    // The list of host names comes last, because it tells a node that has just started that it has everything.
+    send(session, [...this.#options.view.list('certificate')], this.#hosts());
   }
 
   forget(session: Recipient): void {
