@@ -31,6 +31,7 @@ import {
   rebuildsVolumes,
   type SavedSnapshot,
   snapshotMounts,
+  stackOfClone,
   subjectOfOperation,
   targetsWithoutBackup,
   timestamp,
@@ -211,6 +212,8 @@ export function backupWarnings(
   for (const operation of listOperations(view).filter((each) => !isReportedAsFailover(each))) {
     const { ID, Spec, Status } = operation;
     if (hasOperationEnded(operation) || permissions?.views(Spec.Stack) === false) continue;
+    // The command that has made a clone shows its progress and its errors.
+    if (stackOfClone(Spec.Stack) !== undefined) continue;
     const what = `${nameOfOperation(operation)} of ${subjectOfOperation(operation)}`;
     const Key = `${changesNode(Spec.Source) ? 'move' : 'restore'}/${ID}`;
     const stack = Spec.Stack && { Stack: Spec.Stack };

@@ -12,10 +12,12 @@ import {
   type RevisionRecord,
   type RevisionService,
 } from '../../../model/index.ts';
+import { backupWarnings } from '../../../status/backups.ts';
 import { drillProblems } from '../../../status/clones.ts';
 import type { JobOutcome } from '../../runtime/leader-job.ts';
 import { putIfUnchanged } from '../../runtime/writes.ts';
 import { admitPreview } from '../../stacks/deployment/index.ts';
+import { findOperation } from '../../volumes/records/index.ts';
 import { drillStateOf } from './drill-schedule.ts';
 import { cloneAdmissionJob, parseCheckOutput, wrapCheck } from './jobs.ts';
 import { cloneCreation } from './records.ts';
@@ -140,6 +142,17 @@ test.each([
 ])('the check `%s` has the verdict of its exit status', (command, result) => {
   const output = execFileSync('/bin/sh', ['-ec', wrapCheck(command)], { encoding: 'utf8' });
   expect(parseCheckOutput(output)).toEqual(result);
+});
+
+test('the status lists the restore into a stack, but not that into a clone', () => {
+  const world = new ComposeWorld();
+  world.up({ db: { volumes: ['data:/data'] } });
+  world.startRestore(world.snapshot('db', 'files'));
+  const stacksOfNotes = () => backupWarnings(world.view, world.now, undefined).notes.map(({ Stack }) => Stack);
+  expect(stacksOfNotes()).toEqual(['shop']);
+  const restore = findOperation(world.view, 'op') ?? expect.unreachable();
+  world.apply([putIfUnchanged('volumeOperation', { ...restore, Spec: { ...restore.Spec, Stack: CLONE } })]);
+  expect(stacksOfNotes()).toEqual([]);
 });
 
 test('a check without an exit status fails', () => {
