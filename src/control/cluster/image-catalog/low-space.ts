@@ -18,7 +18,7 @@ import {
 } from '../../../model/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
 import { unchanged } from '../../runtime/writes.ts';
-import { contentOf, defaultRollbackTarget, latestRecord } from '../../stacks/deployment/index.ts';
+import { contentOf, defaultRollbackTarget, hasWorked, latestRecord } from '../../stacks/deployment/index.ts';
 import { type ImageUse, imageUses, neededImages, usesOfRevision } from './uses.ts';
 
 /** A history that takes less space than this is worth more than the space, as when only uploaded configuration files have changed. */
@@ -31,7 +31,7 @@ function olderRevisions(view: View, stack: StoredStack): RevisionRecord[] {
   // `rollback --data` undoes this release, with the snapshots that its record names.
   const lastRelease = History.findLast(({ Origin }) => Origin === 'deploy');
   // If a deployment in progress fails, the running revision must still have its predecessor.
-  const lastSuccesses = History.filter(({ State }) => State === 'succeeded').slice(-2);
+  const lastSuccesses = History.filter((record) => hasWorked(stack, record)).slice(-2);
   const essential = [
     Current,
     latest.Number,
@@ -44,7 +44,7 @@ function olderRevisions(view: View, stack: StoredStack): RevisionRecord[] {
   ].filter((number) => number !== undefined);
   const oldestEssential = Math.min(...essential);
   // The records between the essential ones determine the target of a rollback, except for those of failed releases.
-  const isFailedRelease = ({ Origin, State }: RevisionRecord) => Origin === 'deploy' && State !== 'succeeded';
+  const isFailedRelease = (record: RevisionRecord) => record.Origin === 'deploy' && !hasWorked(stack, record);
   return History.filter(
     (record) => record.Number < oldestEssential || (isFailedRelease(record) && !essential.includes(record.Number)),
   );

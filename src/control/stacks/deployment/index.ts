@@ -40,7 +40,7 @@ export {
 export { type DeploymentPlan, planDeployment } from './plan/plan-deployment.ts';
 export type { InheritedInput, ProposedRevision } from './plan/proposed-revision.ts';
 export { type AcceptedRequest, acceptStackRequest } from './plan/request/accept-request.ts';
-export { canRollBack, defaultRollbackTarget } from './plan/rollback/rollback-target.ts';
+export { canRollBack, defaultRollbackTarget, hasWorked } from './plan/rollback/rollback-target.ts';
 export { type TagLookup, tagLookups } from './plan/specs/tag-lookups.ts';
 export { PLAN_STEPS, type PlanStep } from './plan/steps.ts';
 export {

@@ -3,6 +3,7 @@
 import {
   dataNameOf,
   equalCanonical,
+  pinOf,
   potentialDataMounts,
   type RevisionContent,
   type RevisionRecord,
@@ -15,7 +16,7 @@ import type { View } from '../../../../../store/index.ts';
 import { keepImplicitVolumes } from '../../../../volumes/records/index.ts';
 import { compareStack, matches, matchesRevision, type ServiceChange } from '../../revisions/compare.ts';
 import { liveContent } from '../../revisions/live-content.ts';
-import { contentOf, latestRecord, servicesOfStack } from '../../revisions/lookup.ts';
+import { contentOf, latestRecord, nameOfSpec, servicesOfStack } from '../../revisions/lookup.ts';
 import { assessService } from '../../revisions/readiness.ts';
 import type { ProposedRevision } from '../proposed-revision.ts';
 
@@ -45,10 +46,26 @@ export function chooseFallback(
   const current = stored && number !== undefined ? { number, content: contentOf(view, stored, number) } : undefined;
   if (current !== undefined && matchesRevision(view, name, current.content)) return current;
   const isRejected = origin === 'deploy' && stored !== undefined && isCurrentRejected(stored);
-  const live = { number: undefined, content: liveContent(view, name, current?.content) };
+  const live = findStayedRelease(view, stored) ?? {
+    number: undefined,
+    content: liveContent(view, name, current?.content),
+  };
   if (stored === undefined || !hasFailed(stored) || isRejected || !isBroken(view, stored, now)) return live;
   if (current === undefined || origin !== 'deploy' || haveSameVolumes(current.content, live.content)) return current;
   return { ...live, lastGood: current.content };
+}
+
+/** Returns the newest revision if its deployment has failed, but the services are exactly as it describes them. */
+function findStayedRelease(view: View, stored: StoredStack | undefined): Fallback | undefined {
+  if (stored === undefined || latestRecord(stored).State !== 'failed') return undefined;
+  const { Number: number } = latestRecord(stored);
+  const content = contentOf(view, stored, number);
+  const live = servicesOfStack(view, stored.Spec.Name);
+  // A revision without a pin matches any image, so it could not bring back the one that runs.
+  const lacksPin = ({ Spec, Pin }: RevisionService) =>
+    Pin === undefined && pinOf(live.get(nameOfSpec(Spec))?.Internal.Image) !== undefined;
+  const isExact = matchesRevision(view, stored.Spec.Name, content) && !content.Services.some(lacksPin);
+  return isExact ? { number, content } : undefined;
 }
 
 /** Reports whether each service of `good` writes to the same volumes at the same paths as in `live`. */

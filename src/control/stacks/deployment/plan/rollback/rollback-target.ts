@@ -35,6 +35,11 @@ export function canRollBack(view: View, stack: StoredStack): boolean {
   return target !== undefined && target.Origin !== 'removal' && upgradedSince(view, stack, target.Number).length === 0;
 }
 
+/** Reports whether a revision has succeeded, or has stayed in use after its failure and become the fallback of a later one. */
+export function hasWorked({ History }: StoredStack, record: RevisionRecord): boolean {
+  return record.State === 'succeeded' || History.some(({ RollbackTo }) => RollbackTo === record.Number);
+}
+
 /** Returns the revision that a rollback restores if the user names none. */
 export function defaultRollbackTarget(view: View, stack: StoredStack): RevisionRecord | undefined {
   const { CopyOf: attempted } = latestRecord(stack);
@@ -44,7 +49,7 @@ export function defaultRollbackTarget(view: View, stack: StoredStack): RevisionR
     // The user has rejected the revisions between a rollback and its target.
     if (record.Number > (rollback?.CopyOf ?? record.Number)) continue;
     const runsAsCopy = rollback?.State === 'succeeded' && rollback.CopyOf === record.Number;
-    const isEligible = record.State === 'succeeded' && !runsAsCopy;
+    const isEligible = hasWorked(stack, record) && !runsAsCopy;
     if (isEligible && !isRunning(view, stack, record.Number)) return record;
     if (record.Origin === 'rollback' && record.State !== 'rolled-back') rollback = record;
   }
