@@ -1,5 +1,6 @@
 import type { Cancel } from '../../../src/base/index.ts';
 import { checkedPorts, releaseCheckOf } from '../../../src/control/index.ts';
+import { needsExamination } from '../../../src/control/replicas/tasks/index.ts';
 import {
   type CheckedPort,
   type ContainerId,
@@ -10,7 +11,6 @@ import {
   maxUnavailable,
   type NodeId,
   observedAt,
-  overlapsOnlyIfListening,
   type PortCheckStatus,
   type ProbeStatus,
   type ProbeStatuses,
@@ -225,7 +225,7 @@ export class FakeAgents {
   }
 
   #isFoundSilent(task: Task): boolean {
-    const isExamined = overlapsOnlyIfListening(this.#world.view.get('service', task.ServiceID)?.Spec ?? {});
+    const isExamined = needsExamination(this.#world.view, this.#world.view.get('service', task.ServiceID));
     return isExamined && this.#behaviorOf(task).ports?.length === 0;
   }
 

@@ -164,7 +164,7 @@ export function isSoleReplica(spec: ServiceSpec): boolean {
 function isBehindRoutes(view: View, { Spec }: Service): boolean {
   const stack = Spec.Labels?.[STACK_LABEL];
   if (stack === undefined || hasHttpRoutes(Spec.Labels) || !isSoleReplica(Spec)) return false;
-  return Iterator.from(view.find('service', 'stack', stack)).some((other) => hasHttpRoutes(other.Spec.Labels));
+  return [...view.find('service', 'stack', stack)].some((other) => hasHttpRoutes(other.Spec.Labels));
 }
 
 /** Reports whether a move is stopping tasks of a service or of its stack. Only the hold of a move stops them in order. */

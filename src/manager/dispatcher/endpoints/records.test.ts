@@ -1,4 +1,6 @@
-import { expect, test } from 'vitest';
+// @slow
+
+import { describe, expect, test } from 'vitest';
 import { ComposeWorld, POSTGRES } from '../../../../test/support/control/compose-world.ts';
 import { node, setUp } from '../../../../test/support/manager/dispatcher.ts';
 import { type EndpointRecord, equalCanonical, type NetworkId, type Node } from '../../../model/index.ts';
@@ -40,14 +42,47 @@ test('rebuilds all records when the spec changes, because labels select the ingr
   expect(records).toHaveLength(2);
 });
 
-test('the routes of a stack await its database for as long as a release replaces that', () => {
+const routed = (host: string) => ({ labels: { 'ruche.http.host': host, 'ruche.http.port': '80' } });
+const stored = { volumes: [`data:${POSTGRES.dataDirectory}`] };
+const queue = { depends_on: ['queue'] };
+
+describe.each(['release', 'restart'])('whether the requests of a site wait during the %s', (change) => {
+  test.each<[string, boolean, object, object]>([
+    ['a cache that it does not name', true, {}, {}],
+    ['an API in its depends_on', true, { depends_on: ['other'] }, queue],
+    ['an API with a route in its variables', true, { environment: ['API=http://other:80'] }, routed('api.test')],
+    ['another site', false, {}, routed('api.test')],
+    ['a worker that listens', false, {}, queue],
+    ['a worker that listens on no port', false, { depends_on: ['other'] }, { image: 'worker:1' }],
+  ])('of %s: %s', (_name, waits, ofWeb, ofOther) => {
+    const world = new ComposeWorld();
+    world.agents.setBehavior('worker:1', { ports: [] });
+    const services = { queue: {}, web: { ...routed('shop.test'), ...ofWeb }, other: { ...stored, ...ofOther } };
+    world.up(services);
+    const states = followWaiting(world);
+    if (change === 'release') world.up({ ...services, other: { ...services.other, image: 'app:2' } });
+    else {
+      world.startRestart('other');
+      expect(world.finishOperation().State).toBe('succeeded');
+    }
+    expect(states).toEqual(waits ? [false, true, false] : [false]);
+  });
+});
+
+test('the requests of a site wait for a database that has only a Unix socket', () => {
   const world = new ComposeWorld({ db: POSTGRES });
-  const web = { deploy: { labels: { 'ruche.http.host': 'shop.test', 'ruche.http.port': '80' } } };
-  const db = { volumes: [`data:${POSTGRES.dataDirectory}`] };
-  world.up({ db, web });
+  world.agents.setBehavior('db:1', { ports: [] });
+  world.up({ db: { ...stored, image: 'db:1' }, web: routed('shop.test') });
+  const states = followWaiting(world);
+  world.up({ db: { ...stored, image: 'app:2' }, web: routed('shop.test') });
+  expect(states).toEqual([false, true, false]);
+});
+
+/** Returns a list to which each change is added of whether the requests of `web` wait for another service. */
+function followWaiting(world: ComposeWorld): boolean[] {
   const isAwaiting = () =>
     serviceRecords(world.view, world.named('web'), findIngressId(world.view)).some(
-      (record) => record.Kind === 'service' && record.AwaitsDatabase,
+      (record) => record.Kind === 'service' && record.AwaitsDependency,
     );
   const states = [isAwaiting()];
   const apply = world.apply.bind(world);
@@ -55,6 +90,5 @@ test('the routes of a stack await its database for as long as a release replaces
     apply(transactions);
     if (isAwaiting() !== states.at(-1)) states.push(isAwaiting());
   };
-  world.up({ db: { ...db, image: 'app:2' }, web });
-  expect(states).toEqual([false, true, false]);
-});
+  return states;
+}

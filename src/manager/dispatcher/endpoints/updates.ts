@@ -436,5 +436,5 @@ function optional(record: EndpointRecord | undefined): readonly EndpointRecord[]
 }
 
 function hasPlannedTask(view: View, { ID }: Service): boolean {
-  return Iterator.from(view.tasksOfService(ID)).some(({ Internal }) => Internal.IsPlanned);
+  return [...view.tasksOfService(ID)].some(({ Internal }) => Internal.IsPlanned);
 }
