@@ -341,13 +341,13 @@ export class IngressProxy {
   async #reconcileFailover(plan: ProxyPlan): Promise<void> {
     if (this.#input === undefined || this.#isClosed) return;
     const { records, nodeId } = this.#input;
-    const isStarting = await this.#lacksCertificates(plan);
+    const isStarting = await this.#awaitsCertificates(plan);
     const checks = { ...planRouteChecks(records, nodeId, plan, this.#host.sourceAddress), isStarting };
     await this.#failover.reconcile(planFailover(records, nodeId), checks, planZone(records, nodeId));
   }
 
   /** Visitors would get TLS errors from this node. A cluster without HTTPS needs no manager after a reboot. */
-  async #lacksCertificates({ routing }: ProxyPlan): Promise<boolean> {
+  async #awaitsCertificates({ routing }: ProxyPlan): Promise<boolean> {
     return (await this.#certificates.isStarting()) && routing.backends.some(({ route }) => route.Tls !== 'off');
   }
 
@@ -460,7 +460,7 @@ export class IngressProxy {
     return new Map([
       ...renderConfiguration(plan, this.#host),
       ...((await this.#certificates.isStarting()) ? [[paths.starting, ''] as const] : []),
-      ...((await this.#lacksCertificates(plan)) ? [[paths.health, 'state starting\n'] as const] : []),
+      ...((await this.#awaitsCertificates(plan)) ? [[paths.health, 'state starting\n'] as const] : []),
       [WAITING_MAP, renderMap(this.#entries.waiting)],
       [VERSIONS_MAP, renderMap(this.#entries.versions)],
       [paths.passwordFiles, savedUsers(plan.routing)],

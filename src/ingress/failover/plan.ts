@@ -22,7 +22,7 @@ const MAX_OTHER_PROXIES = 16;
 
 /** What the monitor checks once the daemon is gone, to find out whether the proxy is outdated. Each target is `ADDRESS:PORT`. */
 export interface RouteChecks {
-  /** Whether the proxy still lacks the certificates of its routes. */
+  /** Whether the proxy is still waiting for the certificates of its routes. */
   readonly isStarting?: boolean;
   /** The tasks of each route that has any. */
   readonly routes: ReadonlyArray<readonly string[]>;

@@ -81,7 +81,7 @@ describe('the services behind a site', { timeout: TEST_TIMEOUT_MS }, () => {
     ['a restart', () => ruche('restart shop_api')],
   ])('%s of an API fails no request', async (_name, change) => {
     const { id } = await runningTask('shop_api');
-    const visits = await visitDuring(['node1'], visit, async () => console.log(await change()));
+    const visits = await visitDuring(['node1'], visit, change);
     await runningTask('shop_api', id);
     expect(visits.filter(({ status }) => status !== 200)).toEqual([]);
   });
@@ -92,10 +92,5 @@ describe('the services behind a site', { timeout: TEST_TIMEOUT_MS }, () => {
     const states = () => docker('service ps --format {{.CurrentState}} shop_worker');
     await expect.poll(states, { timeout: OPERATION_TIMEOUT_MS }).toContain('Starting');
     expect(await visit()).toBe(200);
-    //TRIAL
-    await writeFile(join(root, 'bad.yaml'), 'services: {web: {image: busybox, labels: {ruche.http.basicauth: x}}}');
-    console.log(await ruche('deploy --yes --name bad', ['-f', join(root, 'bad.yaml')]).catch(String));
-    console.log(await docker('service create --name x --container-label ruche.http.basicauth=x busybox').catch(String));
-    //END
   });
 });

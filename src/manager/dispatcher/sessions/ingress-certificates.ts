@@ -47,7 +47,7 @@ export class CertificatePublisher {
     this.#subscribers.add(session);
     for (const name of new Set([...this.#options.view.list('service')].flatMap(passwordSecretsOf)))
       this.#sendPasswordFile([session], name);
-    // The list of host names comes last, because it tells a node that has just started that it has everything.
+    // The list of host names comes last, because a node that has just started takes it for the end.
     send(session, [...this.#options.view.list('certificate')], this.#hosts());
   }
 

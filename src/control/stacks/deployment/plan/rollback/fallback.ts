@@ -62,9 +62,9 @@ function findStayedRelease(view: View, stored: StoredStack | undefined): Fallbac
   const content = contentOf(view, stored, number);
   const live = servicesOfStack(view, stored.Spec.Name);
   // A revision without a pin matches any image, so it could not bring back the one that runs.
-  const lacksPin = ({ Spec, Pin }: RevisionService) =>
+  const isUnpinned = ({ Spec, Pin }: RevisionService) =>
     Pin === undefined && pinOf(live.get(nameOfSpec(Spec))?.Internal.Image) !== undefined;
-  const isExact = matchesRevision(view, stored.Spec.Name, content) && !content.Services.some(lacksPin);
+  const isExact = matchesRevision(view, stored.Spec.Name, content) && !content.Services.some(isUnpinned);
   return isExact ? { number, content } : undefined;
 }
 
