@@ -21,7 +21,7 @@ CMD ["httpd", "-f", "-h", "/www"]
 
 /** The page fails unless the API responds. */
 const PAGE = `#!/bin/sh
-[ -z "$API" ] || wget -q -T 2 -O /dev/null "$API" || echo 'Status: 500 No API'
+[ -z "$API" ] || wget -q -O /dev/null "$API" || echo 'Status: 500 No API'
 printf 'Content-Type: text/plain\\r\\n\\r\\nok'
 `;
 
