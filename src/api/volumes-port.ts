@@ -121,6 +121,8 @@ export interface VolumesPort {
     signal: AbortSignal,
     onUnreadable?: (snapshot: BackupSnapshot) => void,
   ): Promise<readonly BackupSnapshot[]>;
+  /** Returns the last result of `listSnapshots`, if it is recent and has the snapshots with these full IDs. */
+  findRecentListing(access: RepositoryAccess, ids: readonly string[]): readonly BackupSnapshot[] | undefined;
   /** Reports whether the snapshot of a project directory says which of the project's files it has. */
   listsProjectFiles(access: RepositoryAccess, snapshot: BackupSnapshot, signal: AbortSignal): Promise<boolean>;
   readSnapshot(

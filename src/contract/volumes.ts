@@ -725,6 +725,7 @@ export const volumeOperations = {
       stack: text('With `at`, chooses all data of this stack. If it has none, `name` applies.'),
       name: text('The full name of a volume or a service.'),
       at: text('An RFC 3339 time.'),
+      target: text('Another stack that gets the data. A database with its own passwords there gets a dump.'),
       snapshot: Type.Array(text('the start of an ID, or `latest`'), { description: 'Applies without `at`.' }),
       use: choice(
         ['restore', 'load', 'export'],

@@ -692,6 +692,7 @@ export {
   DATABASE_SERVER_LABEL,
   databaseMountOf,
   databaseOf,
+  dedicatedDatabaseMountOf,
   filesDataByHostname,
   findDataDirectory,
   findDataStore,

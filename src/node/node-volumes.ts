@@ -28,6 +28,7 @@ import {
   ProjectVolumes,
   parseDatabases,
   prepareTask,
+  RecentListing,
   Restic,
   type RunOperation,
   resultOf,
@@ -207,6 +208,7 @@ export async function openNodeVolumes(
   };
 
   const listings = new Semaphore(MAX_CONCURRENT_LISTINGS);
+  const recentListing = new RecentListing(clock);
   return {
     copies: host.copies,
     checkVolume: (binding, signal) => host.checkForTask(binding, signal),
@@ -267,8 +269,12 @@ export async function openNodeVolumes(
       serveTransfer: (connection) => serveOperation(connection, runLocally),
       listVolumes: (nodeId, withSizes, signal) => transport.list(nodeId, withSizes, signal),
       openRepository: (access, signal) => restic.openOrCreate(access, signal),
-      listSnapshots: (access, signal, onUnreadable) =>
-        listings.run(() => restic.list(access, signal, onUnreadable), signal),
+      async listSnapshots(access, signal, onUnreadable) {
+        const listed = await listings.run(() => restic.list(access, signal, onUnreadable), signal);
+        recentListing.remember(access.Location, listed);
+        return listed;
+      },
+      findRecentListing: (access, ids) => recentListing.find(access.Location, ids),
       listsProjectFiles: (access, snapshot, signal) => hasArchivedState(restic.read(access, snapshot, signal)),
       readSnapshot: (access, snapshot, signal) => restic.read(access, snapshot, signal),
     },

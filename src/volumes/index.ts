@@ -9,6 +9,7 @@
  */
 
 export { BackupRunner } from './backups/backup-runner.ts';
+export { RecentListing } from './backups/recent-listing.ts';
 export { Restic } from './backups/restic.ts';
 export { NodeCopies, type SnapshotStorage } from './copies/node-copies.ts';
 export { type CopyTransport, reviewCopies } from './copies/review.ts';

@@ -56,7 +56,13 @@ export async function restore(name: string | undefined, flags: RestoreFlags, sta
     throw cliError('output-file-exists', { file: flags.output });
 
   const use = flags.volume === undefined ? 'restore' : 'load';
-  const choice = await chooseSnapshots(daemon, { name, stack }, flags, flags.output === undefined ? use : 'export');
+  const target = (flags.as ?? flags.output) === undefined ? flags.toStack : undefined;
+  const choice = await chooseSnapshots(
+    daemon,
+    { name, stack, target },
+    flags,
+    flags.output === undefined ? use : 'export',
+  );
   if (choice.IsStack && (flags.as ?? flags.volume ?? flags.output) !== undefined)
     throw usageError(`${stack} is a stack, but --as, --volume and --output need a volume or a service`);
   if (flags.output === undefined) return await restoreState(daemon, choice, flags);

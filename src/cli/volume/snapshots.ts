@@ -53,7 +53,11 @@ async function listBackups(daemon: DaemonAddress, hasLocal: boolean): Promise<re
 /** Asks a manager for the snapshots that `--snapshot` or `--at` stands for, and prints its notes. */
 export async function chooseSnapshots(
   daemon: DaemonAddress,
-  subject: { readonly name: string | undefined; readonly stack?: string | undefined },
+  subject: {
+    readonly name: string | undefined;
+    readonly stack?: string | undefined;
+    readonly target?: string | undefined;
+  },
   { snapshot, at }: SnapshotChoice,
   use: 'restore' | 'load' | 'export',
 ): Promise<ResponseOf<'GET /snapshot-choice'>> {

@@ -172,13 +172,29 @@ describe('the restore of a dump', { ...requirements, timeout: 400_000 }, () => {
       await expectOwnPasswords(`${stack}-staging`, 'staged');
     });
 
+    test('is chosen instead of the files, which are refused', { skip: stack !== 'mariadb' }, async () => {
+      const restore = (id = '') =>
+        ruche(`volume restore ${stack}_db --snapshot ${id} --to-stack ${stack}-staging --yes`);
+      const files = (await snapshots(`${stack}_db`)).findLast(({ Kind }) => Kind === 'files');
+      await expect(restore(files?.ID)).rejects.toThrow(`ruche backup now ${stack}_db --dump`);
+      await sql(`${stack}-staging`, server.admin, 'staged', 'delete from notes');
+      await restore('latest');
+      await expectOwnPasswords(`${stack}-staging`, 'staged');
+
+      await deployWith(`${stack}-staging`, 'live');
+      await restore(files?.ID);
+      expect(await sql(`${stack}-staging`, server.admin, 'live')).toBe('copied');
+    });
+
     test('fails if the database of that stack is missing from the dump', { skip: stack === 'mysql' }, async () => {
       await deployWith(`${stack}-staging`, 'staged', 'other');
       const restoring = ruche(`volume restore ${stack}_db --snapshot ${saved} --to-stack ${stack}-staging --yes`);
       await expect(restoring).rejects.toThrow(/other, which this stack uses.*as they were before/s);
     });
 
-    test('keeps the passwords of a preview', { skip: stack !== 'postgres' }, async () => {
+    test('keeps the passwords of a preview', { skip: stack === 'mysql' }, async () => {
+      // These files are newer than the dump.
+      await ruche(`backup now ${stack}_db --files`);
       await ruche(`stack previews enable ${stack} --yes`);
       await deployWith(stack, 'previewed', 'shop', '--preview pr-1 --with-data');
       await expectOwnPasswords(`${stack}--preview-pr-1`, 'previewed');

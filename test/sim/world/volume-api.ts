@@ -102,5 +102,6 @@ function simulatedVolumesPort(world: World, clock: Clock, random: Random) {
       }),
     purgeCopies: (nodeId, ids, signal) => call(nodeId, signal, ({ data }) => data.purge(ids)),
     listSnapshots: async () => world.data.snapshots,
+    findRecentListing: () => undefined,
   } satisfies Partial<VolumesPort>;
 }

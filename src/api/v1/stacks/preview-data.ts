@@ -25,6 +25,7 @@ import type { ApiPorts } from '../../ports.ts';
 import { backupRemedy } from '../volumes/backup-remedy.ts';
 import { availableBackups } from '../volumes/choice/catalog.ts';
 import { openCatalog } from '../volumes/choice/routes.ts';
+import { findPasswordConflict } from '../volumes/foreign-passwords.ts';
 import { authorizeReading, prepareRestore } from '../volumes/restores.ts';
 import type { PlannedSteps } from './data-moves.ts';
 
@@ -37,6 +38,9 @@ interface DataSource {
 }
 
 type SourceRecord = Pick<VolumeRecordInfo, 'ID' | 'Name' | 'IsReplicated' | 'Branches'>;
+
+/** Returns why a volume of the preview must not get a snapshot. */
+type FindConflict = (snapshot: BackupSnapshot, volume: string) => Explanation | undefined;
 
 const unavailable = (reason: Explanation) => invalid(advise`the preview cannot start with data, because ${reason}`);
 const isDump = ({ snapshot }: DataSource) => snapshot.Kind === 'dump';
@@ -67,8 +71,9 @@ export async function planPreviewData(
   const nodes = new Map(Fit?.Volumes?.map(({ Name, NodeID }) => [Name, NodeID]));
   if (nodes.size === 0) throw unavailable(Fit?.Reason ?? 'the plan places no volume on a node');
   const placed = [...nodes.keys()];
-  const { sources, findings } = await findSources(ports, exchange, view, preview, placed);
   const specs = proposed.content.Services.map(({ Spec }) => Spec);
+  const conflictOf: FindConflict = (snapshot, volume) => findPasswordConflict(proposed.view, snapshot, volume, specs);
+  const { sources, findings } = await findSources(ports, exchange, view, preview, placed, conflictOf);
   for (const volume of unplacedVolumes(stack, specs, placed))
     findings.push(startsEmpty(volume, 'the deployment starts no task that mounts it'));
 
@@ -133,12 +138,13 @@ async function findSources(
   view: View,
   preview: PreviewName,
   volumes: readonly string[],
+  conflictOf: FindConflict,
 ) {
   const { parent } = preview;
   const catalog = await openCatalog(ports, exchange);
   const { Snapshots: local } = await catalog.local();
   const saved = await (local.length === 0 ? catalog.backups() : availableBackups(catalog));
-  const sources = chooseSources(preview, volumes, catalog.records, [...saved, ...local]);
+  const sources = chooseSources(preview, volumes, catalog.records, [...saved, ...local], conflictOf);
   if (sources.length === 0) {
     const advice = advise`add the label ruche.volume.snapshots${orRun(backupRemedy(view))}`;
     const facts = [`the volumes of ${parent} have no snapshot`, ...catalog.notes].join('; ');
@@ -156,12 +162,15 @@ async function findSources(
 /**
  * Returns the newest snapshot or dump for each volume of a preview that has one. Only the present volumes of its stack count, because
  * a repository can also have those of removed stacks and of other clusters.
+ *
+ * @throws {RucheError} If all snapshots of a volume have a conflict.
  */
 export function chooseSources(
   preview: PreviewName,
   volumes: readonly string[],
   records: readonly SourceRecord[],
   snapshots: readonly BackupSnapshot[],
+  conflictOf: FindConflict = () => undefined,
 ): DataSource[] {
   const timeOf = ({ Local, Time }: BackupSnapshot) => Date.parse(Local?.UnchangedUntil ?? Time);
   const oldestFirst = snapshots
@@ -172,9 +181,13 @@ export function chooseSources(
     const isReplicated = originals.some(({ IsReplicated }) => IsReplicated);
     // The files of one member would disagree with the others.
     const kinds = isReplicated ? ['dump'] : ['dump', 'files'];
-    const snapshot = oldestFirst.findLast(
+    const candidates = oldestFirst.filter(
       ({ Kind, VolumeIDs = [] }) => kinds.includes(Kind) && originals.some(({ ID }) => VolumeIDs.includes(ID)),
     );
-    return snapshot === undefined ? [] : { volume, snapshot, isReplicated };
+    const snapshot = candidates.findLast((each) => conflictOf(each, volume) === undefined);
+    if (snapshot !== undefined) return { volume, snapshot, isReplicated };
+    const conflict = candidates[0] && conflictOf(candidates[0], volume);
+    if (conflict !== undefined) throw unavailable(conflict);
+    return [];
   });
 }

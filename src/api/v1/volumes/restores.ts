@@ -37,6 +37,7 @@ import type { Handlers } from '../handlers.ts';
 import { warningFields } from '../warnings.ts';
 import { admitExport } from './exports.ts';
 import { currentNodesFirst, findSnapshot } from './find-snapshot.ts';
+import { checkForeignPasswords } from './foreign-passwords.ts';
 import { authorizeLocalSnapshot, listLocalSnapshots } from './local-snapshots.ts';
 import { newerCopyWarnings, replacementsOf } from './newer-copies.ts';
 import { volumesOnTarget } from './operations.ts';
@@ -51,11 +52,17 @@ export function restoreHandlers(ports: ApiPorts) {
   } satisfies Handlers;
 }
 
-export async function visibleSnapshots(ports: ApiPorts, { signal, identity }: Exchange): Promise<BackupSnapshot[]> {
+/** @param ids The only snapshots that the caller needs, for which a recent listing is enough. */
+export async function visibleSnapshots(
+  ports: ApiPorts,
+  { signal, identity }: Exchange,
+  ids?: readonly string[],
+): Promise<BackupSnapshot[]> {
   const view = await consistentView(ports.swarm, signal);
   // A cluster can use only local snapshots.
   if (view.count('backupRepository') === 0) return [];
-  const snapshots = await requireVolumes(ports).listSnapshots(repositoryAccess(view), signal);
+  const [volumes, access] = [requireVolumes(ports), repositoryAccess(view)];
+  const snapshots = (ids && volumes.findRecentListing(access, ids)) ?? (await volumes.listSnapshots(access, signal));
   return snapshots.filter((snapshot) => isSnapshotVisible(view, identity?.permissions, snapshot));
 }
 
@@ -72,7 +79,8 @@ async function candidatesFor(
   prefixes: readonly string[],
 ): Promise<BackupSnapshot[]> {
   const local = prefixes.some(isLocalSnapshotId) ? await localCandidates(ports, exchange) : [];
-  return prefixes.every(isLocalSnapshotId) ? local : [...local, ...(await visibleSnapshots(ports, exchange))];
+  const saved = prefixes.filter((prefix) => !isLocalSnapshotId(prefix));
+  return saved.length === 0 ? local : [...local, ...(await visibleSnapshots(ports, exchange, saved))];
 }
 
 export function authorizeReading(view: View, { identity }: Exchange, snapshot: BackupSnapshot): void {
@@ -161,6 +169,7 @@ export async function prepareRestore(
   const decided = decide(initial, request.Node);
   const { spec, services, restarted, moved, warnings } = decided;
   rejectFilesBeforeUpgrade(initial, spec, snapshots);
+  const passwords = request.Stack === undefined ? [] : checkForeignPasswords(initial, spec, snapshots);
   const [first] = snapshots;
   if (first?.Kind === 'dump' && request.Stack === undefined && !request.AcceptsDataLoss)
     await requireCurrentDump(ports, initial, decided, first, signal);
@@ -185,7 +194,7 @@ export async function prepareRestore(
     ...(spec.Source.Kind === 'dump' && { Loader: `${services[0]?.Spec.Name}.${spec.Source.Slot}` }),
     Restarted: [...restarted],
     Moved: [...moved],
-    ...warningFields([...risks, ...warnings]),
+    ...warningFields([...risks, ...warnings, ...passwords]),
     NeedsConfirmation: services.length > 0 || risks.length > 0 || Volumes.some(({ Exists }) => Exists),
   };
   const step: VolumeStep = {

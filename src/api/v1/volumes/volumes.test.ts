@@ -68,6 +68,7 @@ const volumes: VolumesPort = {
   ],
   openRepository: async () => true,
   listSnapshots: async () => snapshots,
+  findRecentListing: () => undefined,
   listsProjectFiles: async (_access, { ID }) => ID !== 'without-list',
   async *readSnapshot(_access, { ID }) {
     yield Buffer.from(`content of ${ID}`);

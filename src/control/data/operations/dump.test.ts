@@ -150,16 +150,6 @@ test.each([
   expect(spec.Source).toHaveProperty('Command', `ruche_postgresql load /data ${origin}`);
 });
 
-test.each([
-  ['shop', 0],
-  ['blog', 1],
-])('warns about the passwords in the files of the stack %s only if it is another one', (Stack, count) => {
-  const { world, snapshot } = deploy(postgres());
-  const files = { ...snapshot, Kind: 'files', Stack, Service: `${Stack}_db`, Volume: `${Stack}_data` } as const;
-  const { warnings } = planRestore(world.view, { snapshots: [files], node: undefined, name: undefined, stack: 'shop' });
-  expect(warnings.filter((each) => JSON.stringify(each).includes('gets the passwords'))).toHaveLength(count);
-});
-
 test('never runs the command twice', () => {
   const { world, apply, begin, reach } = deploy();
   begin();

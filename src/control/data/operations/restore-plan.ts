@@ -11,7 +11,6 @@ import {
   areOfOneBackup,
   type BackupSnapshot,
   COMMAND,
-  databaseMountOf,
   describeVolumes,
   isJob,
   isSetAside,
@@ -33,7 +32,6 @@ import {
   type VolumeRecord,
   type VolumeSource,
   volumeAffinityOf,
-  volumesOfOperation,
   writtenBefore,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
@@ -118,25 +116,8 @@ export function planRestore(view: View, request: RestoreRequest): RestorePlan {
     writtenBefore(snapshot, view.get('volumeRecord', snapshot.VolumeIDs?.[0] ?? '')),
   );
   const data = request.snapshots.some((snapshot) => isForeign(view, snapshot, request)) ? 'foreign' : times;
-  const warnings = [
-    ...plan.warnings,
-    ...groupWarnings(view, plan),
-    ...passwordWarnings(request, plan),
-    ...jobWarnings(view, plan.services, data),
-  ];
+  const warnings = [...plan.warnings, ...groupWarnings(view, plan), ...jobWarnings(view, plan.services, data)];
   return { ...plan, warnings };
-}
-
-/** Names the databases that get the files of another stack. Only a running server can change the passwords in those. */
-function passwordWarnings({ snapshots: [first], stack }: RestoreRequest, { spec, services }: RestorePlan): Warning[] {
-  if (first?.Kind !== 'files' || !hasOtherSecrets(first, stack)) return [];
-  const names = volumesOfOperation({ Spec: spec });
-  const databases = services.filter(({ Spec }) => names.includes(databaseMountOf(Spec)?.Source ?? ''));
-  return databases.map((service) => {
-    const name = nameOf('service', service);
-    const message = `${name} gets the passwords that are in these files, which may lock its clients out; with a dump, it keeps its own`;
-    return warning('data-at-risk', name, message);
-  });
 }
 
 /** Reports whether a snapshot is not from the history of the volume that it replaces. One of another cluster can have the same name. */

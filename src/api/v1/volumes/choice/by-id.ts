@@ -43,7 +43,7 @@ export async function chooseById(
 }
 
 /** Returns the dump that the same backup has saved together with some files. */
-function findDumpBeside(
+export function findDumpBeside(
   [files]: readonly BackupSnapshot[],
   all: readonly BackupSnapshot[],
 ): BackupSnapshot | undefined {

@@ -14,6 +14,7 @@ import { visibleSnapshots } from '../restores.ts';
 import { chooseById } from './by-id.ts';
 import { chooseByTime, requireRecent } from './by-time.ts';
 import type { SnapshotCatalog } from './catalog.ts';
+import { withDumpsForStack } from './other-stack.ts';
 import { chooseStackState } from './stack-state.ts';
 
 export function snapshotChoiceHandlers(ports: ApiPorts) {
@@ -24,7 +25,17 @@ export function snapshotChoiceHandlers(ports: ApiPorts) {
       const [stack, name, at] = (['stack', 'name', 'at'] as const).map((key) => query.get(key) ?? undefined);
       const request = { stack, name, at, ids: query.getAll('snapshot'), use: query.get('use') ?? 'restore' };
       try {
-        return json({ ...(await chooseSnapshots(catalog, request)), Notes: [...catalog.notes] });
+        const choice = await chooseSnapshots(catalog, request);
+        const target = query.get('target');
+        // A snapshot that is named by its ID stays. Only an operator may learn whether a stack has the same passwords.
+        const isAdapted =
+          target !== null &&
+          request.ids.every((id) => id === 'latest') &&
+          exchange.identity?.permissions.operates(target) !== false;
+        const Steps = isAdapted
+          ? await withDumpsForStack(await consistentView(ports.swarm, exchange.signal), catalog, choice.Steps, target)
+          : choice.Steps;
+        return json({ ...choice, Steps, Notes: [...catalog.notes] });
       } catch (error) {
         // The missing snapshot may be in a place that could not be searched.
         if (!(error instanceof RucheError) || error.kind !== 'invalid' || catalog.notes.size === 0) throw error;

@@ -1,0 +1,60 @@
+import * as fc from 'fast-check';
+import { expect, test } from 'vitest';
+import type { BackupSnapshot, ServiceSpec, VolumeOperation } from '../../../model/index.ts';
+import type { View } from '../../../store/index.ts';
+import { checkForeignPasswords, findPasswordConflict } from './foreign-passwords.ts';
+
+const files = { Kind: 'files', Stack: 'shop', Volume: 'shop_data' } as BackupSnapshot;
+const FROM_FILE = ['POSTGRES_PASSWORD_FILE=/run/secrets/db'];
+
+/** The ID of a secret is its stack and its content. */
+function database(stack: string, Env: string[], secret?: string, Replicas = 1): ServiceSpec {
+  const Mounts = [{ Type: 'volume', Source: `${stack}_data`, Target: '/data' }];
+  const Secrets =
+    secret === undefined ? [] : [{ SecretID: `${stack}/${secret}`, File: { Name: 'db', UID: '0', GID: '0' } }];
+  return {
+    Name: `${stack}_db`,
+    Labels: { 'ruche.database.directory': '/data' },
+    Mode: { Replicated: { Replicas } },
+    TaskTemplate: { ContainerSpec: { Env, Mounts, Secrets } },
+  } as ServiceSpec;
+}
+
+function conflictOf(source: ServiceSpec | undefined, target: ServiceSpec, snapshot = files): string {
+  const view = {
+    find: () => (source === undefined ? [] : [{ Spec: source }]),
+    get: (_table: string, ID: string) => ({ ID, Spec: {}, Internal: { Data: ID.split('/')[1] } }),
+  } as unknown as View;
+  return String(findPasswordConflict(view, snapshot, 'staging_data', [target]) ?? '');
+}
+
+test('files are refused exactly if the passwords differ, in variables or in secrets', async () => {
+  const password = fc.constantFrom('a', 'a=b', 'a=c', 'A');
+  const property = fc.asyncProperty(password, password, fc.boolean(), async (live, staged, isSecret) => {
+    const specOf = (stack: string, value: string) =>
+      isSecret ? database(stack, FROM_FILE, value) : database(stack, [`TZ=${stack}`, `POSTGRES_PASSWORD=${value}`]);
+    const conflict = conflictOf(specOf('shop', live), specOf('staging', staged));
+    expect(conflict).toMatch(live === staged ? /^$/ : /ruche backup now shop_db --dump/);
+  });
+  await fc.assert(property, { seed: 1 });
+});
+
+test('files are refused if the passwords cannot be compared, unless the database is stopped', () => {
+  expect(conflictOf(database('shop', FROM_FILE), database('staging', FROM_FILE))).toContain('--dump');
+  expect(conflictOf(undefined, database('staging', []))).toContain('ruche scale staging_db=0');
+  expect(conflictOf(undefined, database('staging', [], undefined, 0))).toBe('');
+});
+
+test('a dump has no conflict', () => {
+  expect(conflictOf(undefined, database('staging', []), { ...files, Kind: 'dump' })).toBe('');
+});
+
+test.each([
+  ['shop', 0],
+  ['staging', 1],
+])('a restore into the stack %s, where no other database runs, has %i warnings', (Stack, count) => {
+  const services = [{ Spec: database('shop', []) }];
+  const view = { find: (_table: string, _index: string, stack: string) => (stack === 'shop' ? services : []) };
+  const spec = { Stack, Volumes: [{ Volume: { Name: `${Stack}_data` } }] } as unknown as VolumeOperation['Spec'];
+  expect(checkForeignPasswords(view as unknown as View, spec, [files])).toHaveLength(count);
+});
