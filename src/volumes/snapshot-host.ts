@@ -31,6 +31,7 @@ import type { LocalSnapshot } from './pool/retention.ts';
 import { newSnapshotId, type SnapshotStore, type WhilePaused } from './pool/snapshot-store.ts';
 import type { VolumePool } from './pool/volume-pool.ts';
 import type { ProjectVolumes } from './project/project-volumes.ts';
+import { SharedRuns } from './shared-runs.ts';
 import { nextAncestry } from './standby/ancestry.ts';
 import { serveLease } from './streams.ts';
 import type { OperationStream, SnapshotReadRequest, SnapshotRequest, Staging } from './transport/operations.ts';
@@ -78,6 +79,7 @@ export class SnapshotHost {
   readonly #options: SnapshotHostOptions;
   readonly #store: SnapshotStore;
   readonly #timeline: string;
+  readonly #creations = new SharedRuns<LocalSnapshot[]>();
 
   constructor(options: SnapshotHostOptions) {
     this.#options = options;
@@ -124,7 +126,7 @@ export class SnapshotHost {
    * @throws {RucheError} `volume-operation-refused` for a volume outside the pool, or `volume-operation-failed` or
    *   `volume-operation-nested-subvolume`, which also become a problem of the pool.
    */
-  take(
+  async take(
     group: SnapshotGroup,
     reason: SnapshotReason,
     signal: AbortSignal,
@@ -132,15 +134,24 @@ export class SnapshotHost {
   ): Promise<LocalSnapshot[]> {
     const { projects, clock } = this.#options;
     const names = group.volumes.map(({ volume }) => volume.Name);
+    // A release requests a snapshot of the whole group for each service that it has stopped.
+    const key = JSON.stringify([
+      group.retentionMs,
+      group.volumes.map(({ volume, recordId }) => [volume.Name, recordId]),
+    ]);
+    using shared = reason === 'release' ? this.#creations.request(key) : undefined;
     // Pausing the containers is not enough, because the daemon itself writes to a volume when it updates the files
     // that a deployment has uploaded.
-    return projects.withoutUpdates(names, signal, async () => {
+    return await projects.withoutUpdates(names, signal, async () => {
       const members = await Array.fromAsync(group.volumes, (entry) => this.#locate(entry, signal));
-      try {
+      const create = async () => {
         for (const member of members) await this.#saveProjectState(member, signal);
         const mayRenew = reason === 'automatic' && !needsNew;
         const renewed = mayRenew ? await this.#renew(members, group.retentionMs) : undefined;
-        const snapshots = renewed ?? (await retryRaces(() => this.#create(members, reason, group.retentionMs, signal)));
+        return renewed ?? (await retryRaces(() => this.#create(members, reason, group.retentionMs, signal)));
+      };
+      try {
+        const snapshots = await (shared?.run(create) ?? create());
         for (const { subvolume } of members) this.#store.failures.delete(subvolume);
         return snapshots;
       } catch (error) {
