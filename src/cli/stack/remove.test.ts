@@ -10,7 +10,8 @@ async function removeWithVolumes(outcome: object, overrides: object = {}) {
   const responses: Record<string, unknown> = {
     'DELETE /stacks/shop': { Revision: 2 },
     'GET /stacks/shop/deployment': { Revision, Services: [], Rollback: [], URLs: [] },
-    'GET /volume-records': [{ Name: 'shop_data', Hostname: 'node1', Stack: 'shop' }],
+    'GET /volume-records': [{ Name: 'shop_data', NodeID: 'n1', Hostname: 'node1', Stack: 'shop' }],
+    'GET /volumes': { Volumes: [], Missing: [] },
     'GET /local-snapshots': { Snapshots: [], Missing: [] },
     'GET /trashed-stacks': [],
     'GET /networks': [],
@@ -37,8 +38,15 @@ async function removeWithVolumes(outcome: object, overrides: object = {}) {
 test('removes a stack and its volumes with one request', async () => {
   const { deletions, output } = await removeWithVolumes({ State: 'succeeded' });
   expect(deletions).toEqual(['a dry run', '/stacks/shop']);
-  expect(output).toContain('The stack shop is removed.');
+  expect(output).toContain('Removed the volume shop_data on node1.\nThe stack shop is removed.');
   expect(process.exitCode).toBeUndefined();
+});
+
+test('does not report a volume as removed that its node still has', async () => {
+  const Volumes = [{ Name: 'shop_data', NodeID: 'n1', Services: ['blog_db'] }];
+  const { output } = await removeWithVolumes({ State: 'succeeded' }, { 'GET /volumes': { Volumes, Missing: [] } });
+  expect(output).toContain('The volume shop_data stays on node1, because it is used by blog_db.');
+  expect(output).not.toContain('Removed the volume');
 });
 
 test('keeps the volumes and reports no success if the removal of the stack fails', async () => {

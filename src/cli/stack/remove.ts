@@ -1,3 +1,4 @@
+import { formatList } from '../../base/index.ts';
 import { callApi, type DaemonAddress, fetchApi } from '../../client/index.ts';
 import { v1 } from '../../contract/index.ts';
 import { commandOf, isHostPath, parentStackOf, STACK_LABEL } from '../../model/index.ts';
@@ -43,12 +44,31 @@ export async function removeStack(
   if (status !== undefined && status.Revision.State !== 'succeeded') return reportResult(name, status, {});
   const problems = status?.VolumeProblems?.map(printable) ?? [];
   if (problems.length > 0) throw cliError('stack-volumes-remain', { stack: name, problems });
-  for (const { Name, Hostname } of owned.filter(({ Name }) => !isHostPath(Name)))
-    writeOutput(`${printable(`Removed the volume ${Name} on ${Hostname}.`)}\n`);
+  await printOwnedVolumes(daemon, owned);
   writeOutput(`The stack ${name} is removed.\n`);
   if (volumes) await printTrashAdvice(daemon, name);
   if (before?.ok) await printForeignVolumes(daemon, name, before.body.Volumes);
   await printRemainder(daemon, name);
+}
+
+/** Says what has become of each volume that the stack had. The nodes tell which of them still exist. */
+async function printOwnedVolumes(
+  daemon: DaemonAddress,
+  owned: ReadonlyArray<Record<'Name' | 'NodeID' | 'Hostname', string>>,
+): Promise<void> {
+  const volumes = owned.filter(({ Name }) => !isHostPath(Name));
+  if (volumes.length === 0) return;
+  const { Volumes } = await fetchApi(daemon, v1('GET /volumes'), { timeoutMs: 0 });
+  for (const { Name, NodeID, Hostname } of volumes) {
+    const remaining = Volumes.find((volume) => volume.Name === Name && volume.NodeID === NodeID);
+    const users = remaining?.Services ?? [];
+    const reason = users.length > 0 ? `it is used by ${formatList(users)}` : 'it does not belong to the stack alone';
+    const line =
+      remaining === undefined
+        ? `Removed the volume ${Name} on ${Hostname}.`
+        : `The volume ${Name} stays on ${Hostname}, because ${reason}.`;
+    writeOutput(`${printable(line)}\n`);
+  }
 }
 
 async function printRemainder(daemon: DaemonAddress, name: string): Promise<void> {

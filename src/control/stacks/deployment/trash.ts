@@ -44,6 +44,7 @@ import {
 } from '../../volumes/records/index.ts';
 import { revisionCreation } from './plan/submission/revision-history.ts';
 import { servicesOfStack } from './revisions/lookup.ts';
+import { volumesUsedOutside } from './revisions/stack-volumes.ts';
 import { DEFAULT_TIMEOUT_MS } from './rollout/progress.ts';
 
 /** How often an expired removal is examined again while it waits for a node that is down. */
@@ -93,7 +94,10 @@ function checkNoSuccessor(view: View, removal: TrashedStack): void {
   // place, it has newer data than the trash, although it looks like the result of an interrupted restore.
   const lastRemoval = laterRemovals(view, removal).at(-1);
   const hasNewerData = lastRemoval !== undefined && trashedRecordsOf(lastRemoval).length === 0;
-  const volumes = [...view.find('volumeRecord', 'stack', name)].filter((record) => !isHostPath(record.Name));
+  // Every removal leaves these in place, so they are no sign of a later deployment.
+  const usedOutside = volumesUsedOutside(view, name);
+  const isNeverRemoved = ({ Name }: VolumeRecord) => isHostPath(Name) || usedOutside.has(Name);
+  const volumes = [...view.find('volumeRecord', 'stack', name)].filter((record) => !isNeverRemoved(record));
   const hasOtherVolumes = records.length > 0 && volumes.some((record) => hasNewerData || !isRestored(record));
   const obstacles = [
     ...(isDeploying || servicesOfStack(view, name).size > 0 ? ['services'] : []),

@@ -12,6 +12,7 @@ import {
   runningSince,
   type Service,
   type ServiceSpec,
+  STACK_LABEL,
   type StackVolumeLocation,
   serviceModeKind,
   type Task,
@@ -43,6 +44,21 @@ export function stackVolumeLocations(view: View, stack: string): readonly StackV
 export function recordsWrittenBy(view: View, stack: string): VolumeRecord[] {
   const services = [...view.find('service', 'stack', stack)];
   return [...new Set(services.flatMap(({ ID }) => [...view.find('volumeRecord', 'service', ID)]))];
+}
+
+/**
+ * Returns the names of the volumes that services outside a stack mount, even if they only read them or have no task now.
+ * The removal of the stack leaves these in place. It scans the services.
+ */
+export function volumesUsedOutside(view: View, stack: string): Set<string> {
+  const others = [...view.list('service')].filter(({ Spec }) => Spec.Labels?.[STACK_LABEL] !== stack);
+  const names = others.flatMap(({ ID, Spec }) => {
+    const mounts = (Spec.TaskTemplate?.ContainerSpec?.Mounts ?? []).filter(({ Type }) => Type === 'volume');
+    // Only a record has the name that a template expands to.
+    const claimed = Array.from(view.find('volumeRecord', 'service', ID), ({ Name }) => Name);
+    return [...mounts.flatMap(({ Source }) => Source ?? []), ...claimed];
+  });
+  return new Set(names);
 }
 
 /** Reports whether two versions of a service have different images, and write to the same local volume. */

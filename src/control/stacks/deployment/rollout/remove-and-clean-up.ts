@@ -30,7 +30,7 @@ import {
   servicesOfStack,
   withLatestRecord,
 } from '../revisions/lookup.ts';
-import { stackVolumeLocations } from '../revisions/stack-volumes.ts';
+import { stackVolumeLocations, volumesUsedOutside } from '../revisions/stack-volumes.ts';
 import { withNote, withResult } from './fail-deployment.ts';
 import { withKillNotes } from './kill-notes.ts';
 import { activeProgress, isOverdue, withActiveProgress, withDeployment, withState } from './progress.ts';
@@ -166,11 +166,13 @@ function contentsOf(view: View, stack: StoredStack, records: readonly RevisionRe
 
 /**
  * Returns the volume records to delete when a stack is removed with its volumes. A volume that a service of another
- * stack still uses keeps its record, so that the status can report it as missing if its data is gone.
+ * stack still uses stays, and so does its record.
  */
 function deletedVolumes(view: View, stack: StoredStack): VolumeRecord[] {
   const records = [...view.find('volumeRecord', 'stack', stack.Spec.Name)];
-  return records.filter((record) => !isHostPath(record.Name) && servicesOfRecord(view, record).length === 0);
+  const usedOutside = volumesUsedOutside(view, stack.Spec.Name);
+  const isUsed = (record: VolumeRecord) => usedOutside.has(record.Name) || servicesOfRecord(view, record).length > 0;
+  return records.filter((record) => !isHostPath(record.Name) && !isUsed(record));
 }
 
 /**

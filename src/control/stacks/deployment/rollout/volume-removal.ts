@@ -15,6 +15,7 @@ import type { LeaderJob } from '../../../runtime/leader-job.ts';
 import { putIfUnchanged } from '../../../runtime/writes.ts';
 import { hasVolumeHost } from '../../../volumes/records/index.ts';
 import { stackKeys } from '../revisions/deployments.ts';
+import { volumesUsedOutside } from '../revisions/stack-volumes.ts';
 import { withNote } from './fail-deployment.ts';
 import { storedLogLine } from './failure-log.ts';
 import { withDeployment } from './progress.ts';
@@ -50,6 +51,8 @@ export interface NodeVolumes {
    * record can tell it. Without that, a later deployment would take the volume for current data.
    */
   readonly hasOutdatedCopy: boolean;
+  /** The names of the volumes that stay, even if they have the label of the stack. */
+  readonly spared?: ReadonlySet<string>;
 }
 
 interface Removal {
@@ -92,10 +95,10 @@ export async function emptyNodes(
   const permits = new Semaphore(MAX_CONCURRENT_NODES);
   // These labels make the node refuse a volume that belongs to anyone else.
   const Labels = { [STACK_LABEL]: stack, [VOLUME_CLAIM_LABEL]: 'true' };
-  const empty = async ({ nodeId, isReady, recorded }: NodeVolumes) => {
+  const empty = async ({ nodeId, isReady, recorded, spared }: NodeVolumes) => {
     if (!isReady) throw new Error('the node is not ready');
     const volumes = await io.list(nodeId, false, signal);
-    const own = volumes.filter(({ Stack }) => Stack === stack).map(({ Name }) => Name);
+    const own = volumes.filter(({ Name, Stack }) => Stack === stack && !spared?.has(Name)).map(({ Name }) => Name);
     // Also send the recorded volumes that the node does not list, so that it drops the marks that it still has for
     // them.
     const missing = recorded.filter((name) => !volumes.some(({ Name }) => Name === name));
@@ -105,6 +108,20 @@ export async function emptyNodes(
   return results.flatMap((result, at) =>
     result.status === 'rejected' ? `${nodes[at]?.hostname} (${messageOf(result.reason)})` : [],
   );
+}
+
+/** Returns the nodes on which the removal of an ordinary stack has work. It takes no data that anyone else has or uses. */
+function nodesToEmpty(view: View, stack: string): NodeVolumes[] {
+  const usedOutside = volumesUsedOutside(view, stack);
+  const nodes = nodesWithVolumes(view, stack).map((node) => {
+    // The label of a volume names the stack that has created it, which need not be the one whose data it has now.
+    const records = [...view.find('volumeRecord', 'node', node.nodeId)];
+    const foreign = records.filter(({ Stack }) => Stack !== undefined && Stack !== stack).map(({ Name }) => Name);
+    // The directories of the host are not Ruche's to remove, so they keep their records.
+    const recorded = node.recorded.filter((name) => !isHostPath(name) && !usedOutside.has(name));
+    return { ...node, recorded, spared: usedOutside.union(new Set(foreign)) };
+  });
+  return nodes.filter(({ isDown, recorded, hasOutdatedCopy }) => !isDown || recorded.length > 0 || hasOutdatedCopy);
 }
 
 function awaitsRemoval(stack: StoredStack | undefined): stack is StoredStack {
@@ -126,11 +143,7 @@ export function volumeRemovalJob(io: StackVolumeIo): LeaderJob<Removal, string[]
     input(view, id) {
       const stack = view.get('stack', id);
       if (!awaitsRemoval(stack)) return undefined;
-      // The directories of the host are not Ruche's to remove, so they keep their records.
-      const nodes = nodesWithVolumes(view, stack.Spec.Name)
-        .map((node) => ({ ...node, recorded: node.recorded.filter((name) => !isHostPath(name)) }))
-        .filter(({ isDown, recorded, hasOutdatedCopy }) => !isDown || recorded.length > 0 || hasOutdatedCopy);
-      return { stack: stack.Spec.Name, nodes };
+      return { stack: stack.Spec.Name, nodes: nodesToEmpty(view, stack.Spec.Name) };
     },
     dueAt: () => 0,
     async perform({ stack, nodes }, signal) {
