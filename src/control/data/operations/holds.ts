@@ -6,6 +6,7 @@ import type { Instant } from '../../../base/index.ts';
 import {
   changesNode,
   isChangingData,
+  isJob,
   nameOfOperation,
   type OperationPhase,
   subjectOfOperation,
@@ -14,9 +15,14 @@ import {
   volumesOfOperation,
 } from '../../../model/index.ts';
 import type { Change, View } from '../../../store/index.ts';
-import { slotKey, slotKeyOf } from '../../replicas/tasks/index.ts';
+import { type SlotKey, slotKey, slotKeyOf } from '../../replicas/tasks/index.ts';
 import { holdCreation, holdRelease, holdStatus } from '../../volumes/holds/index.ts';
-import { findVolumeRecord, jobTasksOfRecords } from '../../volumes/records/index.ts';
+import {
+  findVolumeRecord,
+  jobTasksOfRecords,
+  replicasWithVolumes,
+  volumeMountsOn,
+} from '../../volumes/records/index.ts';
 
 const LOADER_RUNS_IN: readonly OperationPhase[] = ['initializing', 'loading', 'resuming'];
 
@@ -47,14 +53,28 @@ function holdsOf(operation: VolumeOperation): Map<string, VolumeHold['Spec']> {
 }
 
 /**
- * Adds the jobs that are using the volumes on the node which the data leaves. They are not in the plan, because they
- * come and go, and because the operation does not wait until they have run again.
+ * Returns the slots of the jobs that an operation holds too. They are not in the plan, because they come and go, and
+ * because the operation does not wait until they have run again.
  */
-function withActiveJobs(view: View, operation: VolumeOperation, spec: VolumeHold['Spec']): VolumeHold['Spec'] {
-  const { Source } = operation.Spec;
-  if (!changesNode(Source)) return spec;
-  const records = volumesOfOperation(operation).flatMap((name) => findVolumeRecord(view, Source.NodeID, name) ?? []);
-  return { ...spec, Slots: [...new Set([...spec.Slots, ...jobTasksOfRecords(view, records).map(slotKeyOf)])] };
+function jobSlotsOf(view: View, operation: VolumeOperation): SlotKey[] {
+  const { Source, Target } = operation.Spec;
+  const names = volumesOfOperation(operation);
+  if (changesNode(Source)) {
+    const records = names.flatMap((name) => findVolumeRecord(view, Source.NodeID, name) ?? []);
+    return jobTasksOfRecords(view, records).map(slotKeyOf);
+  }
+  // A conversion waits for the jobs instead, and the holds of a dump and of an upgrade cover them already.
+  const replacesFiles = Source.Kind === 'snapshot' || Source.Kind === 'local-snapshot' || Source.Kind === 'upload';
+  const node = view.get('node', Target.NodeID);
+  if (!replacesFiles || node === undefined) return [];
+  // This includes the jobs that are idle, whose next run must not start before the files are in place.
+  const jobs = replicasWithVolumes(view).filter(({ service, nodeId }) => isJob(service.Spec) && nodeId === node.ID);
+  const users = jobs.filter((job) => volumeMountsOn(job, node).some((mount) => names.includes(mount.Source ?? '')));
+  return users.map(({ key }) => key);
+}
+
+function withJobs(view: View, operation: VolumeOperation, spec: VolumeHold['Spec']): VolumeHold['Spec'] {
+  return { ...spec, Slots: [...new Set([...spec.Slots, ...jobSlotsOf(view, operation)])] };
 }
 
 /** Returns the changes that hold and release tasks when an operation enters another phase. */
@@ -63,7 +83,7 @@ export function holdChanges(view: View, before: VolumeOperation, after: VolumeOp
   const added = [...needed].filter(([owner]) => !current.has(owner));
   const released = [...current.keys()].filter((owner) => !needed.has(owner));
   return [
-    ...added.map(([owner, spec]) => holdCreation(view, owner, withActiveJobs(view, after, spec), now)),
+    ...added.map(([owner, spec]) => holdCreation(view, owner, withJobs(view, after, spec), now)),
     ...released.flatMap((owner) => holdRelease(view, owner)),
   ];
 }

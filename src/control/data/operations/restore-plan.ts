@@ -14,6 +14,7 @@ import {
   describeVolumes,
   isJob,
   isSetAside,
+  isTerminal,
   MAX_ADOPTED_GENERATION,
   MAX_OPERATION_VOLUMES,
   type Mount,
@@ -28,6 +29,7 @@ import {
   type Service,
   STACK_LABEL,
   stackOfClone,
+  type Task,
   VOLUME_NAME,
   type VolumeRecord,
   type VolumeSource,
@@ -37,7 +39,7 @@ import {
 import type { View } from '../../../store/index.ts';
 import { findGroup, servicesTiedTo } from '../../placement/groups/index.ts';
 import { jobWarnings } from '../../replicas/state/index.ts';
-import { constraintsOf } from '../../replicas/tasks/index.ts';
+import { constraintsOf, isLive } from '../../replicas/tasks/index.ts';
 import { type Warning, warning, warningsAbout } from '../../runtime/write-context.ts';
 import {
   adviseOnOwner,
@@ -463,7 +465,7 @@ function planSwap(
     spec,
     node,
     services: [...new Set(users.map(({ service }) => service))],
-    restarted: local.filter(({ service }) => !isJob(service.Spec)).map(nameOfReplica),
+    restarted: local.filter((replica) => !isIdleJob(view, replica)).map(nameOfReplica),
     moved: moved.map(nameOfReplica),
     warnings: [
       ...users.filter(writes).flatMap((replica) => warningsFor(replica, node, names, source)),
@@ -471,6 +473,11 @@ function planSwap(
       ...separationWarnings(view, moved, node),
     ],
   };
+}
+
+function isIdleJob(view: View, { service }: Replica): boolean {
+  const isActive = (task: Task) => isLive(task) && !isTerminal(task.Status.State);
+  return isJob(service.Spec) && ![...view.tasksOfService(service.ID)].some(isActive);
 }
 
 /** Reports whether a replica has a running task that mounts some of these volumes, and writes to none of them. */

@@ -84,6 +84,30 @@ describe.each(['files', 'dump'] as const)('a restore of %s', (kind) => {
   });
 });
 
+test.each([false, true])('a restore of files stops a job that uses the volume (read-only: %s)', (ReadOnly) => {
+  const { world, nodeOf, plan } = deploy(db);
+  const { ID } = world.createService({
+    Name: 'report',
+    Mode: { ReplicatedJob: {} },
+    TaskTemplate: {
+      ContainerSpec: { Image: 'report:1', Mounts: [{ Type: 'volume', Source: 'shop_data', Target: '/in', ReadOnly }] },
+      Placement: { Constraints: [`node.id==${nodeOf('db').ID}`] },
+    },
+  });
+  world.run(10);
+  const [before = expect.unreachable()] = world.running(ID);
+  expect(plan().restarted).toEqual(['shop_db.1', 'report.0']);
+
+  world.startRestore(world.snapshot('db', 'files'));
+  while (world.operation.Phase !== 'stopping') world.step();
+  while (world.operation.Phase === 'stopping') world.step();
+  expect(world.running(ID)).toEqual([]);
+
+  world.work(60);
+  expect(world.operation.Phase).toBe('complete');
+  expect(world.running(ID).map((task) => task.ID === before.ID)).toEqual([false]);
+});
+
 test('a restore warns that it discards the migration of a deployment in progress', () => {
   const { world } = deploy(db);
   world.start([db, job('migrate', 'job:1')]);
