@@ -20,6 +20,16 @@ test.each<[string, Partial<TaskStatus>]>([
   expect(taskProblems(store, { ...task, Status }, 0)).toMatchObject([{ Reason }]);
 });
 
+test('a job that works without passing the health check of its image has no problem', () => {
+  const store = cluster({ nodes: [{}], services: [{}], tasks: [{ node: 'node1' }] });
+  const [task = expect.unreachable('no task')] = store.list('task');
+  const Status: TaskStatus = { ...task.Status, State: 'starting', Reason: 'health-check-failed' };
+  const run = { ...task, JobIteration: { Index: 1 }, Status };
+  expect(taskProblems(store, run, 0)).toEqual([]);
+  const stopped: TaskStatus = { ...Status, State: 'failed', Err: 'unhealthy', ErrReason: 'exit-unhealthy' };
+  expect(taskProblems(store, { ...run, Status: stopped }, 0)).toMatchObject([{ Reason: 'health' }]);
+});
+
 test('explains that a task waits for the node that has its data', () => {
   const world = new StackWorld();
   const container = { Mounts: [{ Type: 'volume', Source: 'data', Target: '/data' } as const] };

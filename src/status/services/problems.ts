@@ -197,6 +197,9 @@ function causeOf(view: View, task: Task, now: Instant): Cause | undefined {
   const node = view.get('node', task.NodeID ?? '');
   const isNodeLost = task.NodeID !== undefined && (node === undefined || node.Status.State === 'down');
   if (State === 'orphaned' || (isNodeLost && !isTerminal(State))) return causeOfNodeLoss(view, task);
+  // A job often inherits the health check of the application's image. It does its work without ever passing that.
+  const isUncheckedJob = task.JobIteration !== undefined && State === 'starting' && isHealthReason(task.Status.Reason);
+  if (isUncheckedJob && !IsFailing) return undefined;
   if (isKnownToRun(view, task))
     return IsFailing
       ? { Reason: 'health', Message: 'the task is stopping, because it is unhealthy or its node is leaving' }
