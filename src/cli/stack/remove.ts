@@ -51,7 +51,7 @@ export async function removeStack(
   await printRemainder(daemon, name);
 }
 
-/** Says what has become of each volume that the stack had. The nodes tell which of them still exist. */
+/** Prints whether each volume that the stack had is gone, according to its node. */
 async function printOwnedVolumes(
   daemon: DaemonAddress,
   owned: ReadonlyArray<Record<'Name' | 'NodeID' | 'Hostname', string>>,

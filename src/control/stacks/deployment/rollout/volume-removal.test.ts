@@ -65,7 +65,7 @@ test.each([false, true])('a volume stays if another stack mounts it (read-only: 
   expect(Array.from(world.view.list('volumeRecord'), ({ Name }) => Name)).toEqual(['shared']);
 });
 
-test('a volume stays if it has the data of another stack, whatever its label says', async () => {
+test('a volume stays if it has the data of another stack, regardless of its label', async () => {
   const { world, NodeID, blogId } = deployBoth(mountOf('posts', 'blog'));
   world.removeService(blogId);
   expect(await removeShop(world, NodeID, ['own', 'shared', 'posts'])).toEqual(['own', 'shared']);

@@ -50,9 +50,27 @@ test.each([
   ['deploy', 'refusal'],
   ['rollback', 'question'],
 ] as const)('a %s that starts a second database server gets a %s, whatever its name and label', (origin, severity) => {
-  const { view } = withProduction(volume, DATABASE);
+  const world = withProduction(volume, DATABASE);
+  world.deploy([service('web', 'web:1')]);
+  const { view } = world;
   const { changes } = new StackWorld().start([writer('db', 'postgis:17', volume)]);
   const { Spec = {} } = writer('db', 'postgis:17', volume, { ...DATABASE, ...SHARED });
   const asDatabase = changes.map((change) => ({ ...change, desired: change.desired && { ...change.desired, Spec } }));
   expect(secondWriterFindings({ view, stack: 'shop', origin }, asDatabase)).toMatchObject([{ severity }]);
+});
+
+test('a removed stack does not return while its successor has the volume', () => {
+  const world = new StackWorld();
+  world.deploy([writer('app', 'app:1', { ...volume, VolumeOptions: { Labels: { [STACK_LABEL]: 'shop' } } })]);
+  world.remove();
+  const successor = world.createService({
+    Name: 'store_app',
+    Labels: { [STACK_LABEL]: 'store', ...REQUIRED },
+    TaskTemplate: { ContainerSpec: { Image: 'app:1', Mounts: [volume] } },
+  });
+  world.run(10);
+  expect(() => world.rollBack(1)).toThrow('Remove that service first');
+  world.removeService(successor.ID);
+  world.run(30);
+  expect(world.rollBack(1).State).toBe('succeeded');
 });

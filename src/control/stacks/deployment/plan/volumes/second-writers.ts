@@ -17,7 +17,7 @@ import type { View } from '../../../../../store/index.ts';
 import { type Finding, finding, refusal } from '../../../../runtime/write-context.ts';
 import { mountsOf, servicesOfRecord, targetOf } from '../../../../volumes/records/index.ts';
 import type { ServiceChange } from '../../revisions/compare.ts';
-import { nameOfSpec, stackOfSpec } from '../../revisions/lookup.ts';
+import { nameOfSpec, servicesOfStack, stackOfSpec } from '../../revisions/lookup.ts';
 import { gainedVolumes } from '../../revisions/volume-handover.ts';
 import { plannedRecords } from '../effects/change-effects.ts';
 import type { ProposedRevision } from '../proposed-revision.ts';
@@ -26,8 +26,8 @@ const SHARED_LABEL = 'ruche.volume.shared';
 
 /**
  * Returns a finding for each service that would begin to write to the data of its counterpart in another stack. A
- * rollback gets questions, because a refusal must never block it. No finding names the other service, because the user
- * may not be allowed to see it.
+ * rollback gets questions, because a refusal must never block it, unless it brings a removed stack back. No finding names
+ * the other service, because the user may not be allowed to see it.
  */
 export function secondWriterFindings(
   { view, stack, origin }: Pick<ProposedRevision, 'view' | 'stack' | 'origin'>,
@@ -41,7 +41,10 @@ export function secondWriterFindings(
     const { name } = change;
     const data = describeVolumes([...new Set(contested.map(({ mount }) => dataNameOf(mount)))]);
     const problem = `it would write to ${data}, which a service outside this stack uses`;
-    if (origin !== 'deploy') return finding('question', 'data-at-risk', name, `${name}: ${problem}`);
+    if (origin !== 'deploy' && servicesOfStack(view, stack).size > 0)
+      return finding('question', 'data-at-risk', name, `${name}: ${problem}`);
+    if (origin !== 'deploy')
+      return finding('refusal', 'data-at-risk', name, `${name}: ${problem}. Remove that service first`);
 
     const advice =
       'Give this stack a volume name or a path of its own, or remove the old stack if you have renamed the project';
