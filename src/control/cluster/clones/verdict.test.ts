@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
 import { ComposeWorld } from '../../../../test/support/control/compose-world.ts';
+import { Labels, service } from '../../../../test/support/control/stack-world.ts';
 import type { Clone, FailureLog, StoredStack } from '../../../model/index.ts';
 import { concludeStage } from './verdict.ts';
 
@@ -43,4 +44,32 @@ test.each(unreadable)('a rehearsal fails if the log of either version is $State,
   expect(failJob(rehearsal, log)?.Status).toMatchObject(failed);
   const control = failJob(rehearsal, read) ?? expect.unreachable();
   expect(failJob(control, log)?.Status).toMatchObject(failed);
+});
+
+test.each([
+  [
+    'waits for a dependency with data',
+    [{ Type: 'volume', Source: 'shop_data', Target: '/data', VolumeOptions: { Labels } }],
+    false,
+  ],
+  ['does not wait for one without data', [], true],
+] as const)('a command in a clone %s', (_name, Mounts, isOpenEarly) => {
+  const world = new ComposeWorld();
+  world.agents.setBehavior('db:1', { readiness: 'pending' });
+  const probed = { 'ruche.probe.readiness': 'tcp://:3306' };
+  const services = [
+    service('db', 'db:1', { container: { Mounts, Labels: probed } }),
+    service('app', 'app:1', { after: { db: 'started' } }),
+  ];
+  const Services = services.map((each) => ({ ...each, Origin: each.Spec?.Name }));
+  const clone = {
+    ...rehearsal,
+    Spec: { Name: 'shop', Stack: 'shop', Purpose: 'exec', Service: 'shop_app' },
+    Status: { State: 'deploying', Stage: 0, Results: [] },
+    Internal: { Plan: { Stages: [{ Kind: 'data', Services, Snapshots: [] }] } },
+  } as unknown as Clone;
+  world.start(services);
+  world.run(10);
+  expect(world.taskIds('app')).toHaveLength(1);
+  expect(concludeStage(world.view, clone, world.stack, world.now) !== undefined).toBe(isOpenEarly);
 });

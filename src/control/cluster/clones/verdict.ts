@@ -5,12 +5,12 @@ import {
   type CloneResult,
   type DeploymentFailure,
   equalCanonical,
-  nameInCopy,
   type StoredStack,
 } from '../../../model/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
 import { assessService, awaitsFailureLog, latestRecord, meetsCondition } from '../../stacks/deployment/index.ts';
 import { cloneEnd, statusUpdate, withStatus } from './records.ts';
+import { dataVolumesOf } from './seal.ts';
 import { nameOfService } from './selection.ts';
 import { planOf, stageOf } from './stages.ts';
 
@@ -52,11 +52,19 @@ export function describeFailure({ Service, Kind, Stage, Failure }: CloneResult):
   return `${subject} failed${Stage === 'dumps' ? ' with the data of the dumps' : ''}: ${Failure}`;
 }
 
-/** A command need not wait for the monitor period, but it must not run before the last dump is loaded. */
-function isUsable(view: View, { Spec }: Clone, { Deployment }: StoredStack, now: Instant): boolean {
+/**
+ * A command need not wait for the monitor period, but all data must be loaded and served. `depends_on` does not ensure
+ * that, because its default condition is met when a database has only started.
+ */
+function isUsable(view: View, clone: Clone, { Deployment }: StoredStack, now: Instant): boolean {
   if (Deployment.VolumeSteps?.Remaining.length) return false;
-  const [service] = view.byName('service', nameInCopy(Spec.Name, Spec.Stack, Spec.Service ?? ''));
-  return service !== undefined && meetsCondition(assessService(view, service, now), 'healthy');
+  const needed = stageOf(clone).Services.filter(
+    ({ Origin, Spec }) => Origin === clone.Spec.Service || dataVolumesOf(Spec).length > 0,
+  );
+  return needed.every((each) => {
+    const [service] = view.byName('service', nameOfService(each));
+    return service !== undefined && meetsCondition(assessService(view, service, now), 'healthy');
+  });
 }
 
 function concludeFailure(
