@@ -39,12 +39,25 @@ function needsOfOperation(operation: VolumeOperation): Need[] {
   return [{ name: `operation/${operation.ID}`, nodeId: Source.NodeID, ids: Source.SnapshotIDs }];
 }
 
+function needsOfStack(stack: StoredStack): Need[] {
+  return [...needsOfReleases(stack), ...needsOfSteps(stack)];
+}
+
+/** The restores of a deployment run in turn, and the later snapshots could expire while the first one is copied. */
+function needsOfSteps({ ID, Deployment }: StoredStack): Need[] {
+  const steps = Deployment.Phase === 'ended' ? [] : (Deployment.VolumeSteps?.Remaining ?? []);
+  const snapshots = steps.flatMap((step) => (step.Kind === 'restore' ? step.Snapshots : []));
+  return snapshots.flatMap(({ ID: id, NodeID, Local }) =>
+    Local === undefined ? [] : { name: `steps/${ID}`, nodeId: NodeID as NodeId, ids: [id] },
+  );
+}
+
 /**
- * Returns the snapshots that a stack needs. The pre-release snapshots of a whole release are kept until the stack runs
+ * Returns the snapshots that the releases of a stack need. The pre-release snapshots of a whole release are kept until the stack runs
  * a good revision again, because `ruche rollback --data` restores them after a failure. Those of single services
  * are needed only while their deployment is in progress.
  */
-function needsOfStack({ ID, History, Deployment }: StoredStack): Need[] {
+function needsOfReleases({ ID, History, Deployment }: StoredStack): Need[] {
   const lastSettled = History.findLastIndex(({ State }) => State === 'succeeded' || State === 'rolled-back');
   return History.slice(lastSettled + 1).flatMap(({ Number: revision, State, Snapshots = [] }) => {
     const needs = needsOfSnapshots(`release/${ID}/${revision}`, Snapshots);

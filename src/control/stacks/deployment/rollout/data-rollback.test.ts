@@ -4,6 +4,7 @@ import { expect, test } from 'vitest';
 import { operationJob } from '../../../../../test/support/control/operation-job.ts';
 import { SiteWorld } from '../../../../../test/support/control/site-world.ts';
 import { job, Labels, service } from '../../../../../test/support/control/stack-world.ts';
+import { trashedCopy } from '../../../../../test/support/trashed-copy.ts';
 import { httpRoutes, MAX_OPERATION_VOLUMES, type ServiceSpec, type TaskId } from '../../../../model/index.ts';
 import { errorProblems } from '../../../../status/outages.ts';
 import { planDataRollback, snapshotHoldJob } from '../../../data/operations/index.ts';
@@ -325,6 +326,18 @@ test('the snapshots of a release are held until the stack runs a good revision, 
   }
   world.remove();
   expect(world.held).toEqual([]);
+});
+
+test('the snapshots of all restores of a deployment are held from its start', () => {
+  const world = new DataWorld();
+  world.start([db('db:2')]);
+  const [{ ID: nodeId } = expect.unreachable()] = world.view.list('node');
+  const copies = ['rows', 'files'].map((name) => trashedCopy(name, 1, 'automatic', nodeId, 1));
+  const Approved = { ServiceIDs: [], Volumes: [] };
+  const Remaining = copies.map((copy) => ({ Kind: 'restore', Snapshots: [copy], Approved }) as const);
+  const Deployment = { ...world.stack.Deployment, VolumeSteps: { Remaining, Started: [] } };
+  world.apply([putIfUnchanged('stack', { ...world.stack, Deployment })]);
+  expect(world.held).toEqual(copies.map(({ ID }) => ID).sort());
 });
 
 test('a failed release does not become the good revision when its rollback fails too', () => {
