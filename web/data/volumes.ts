@@ -1,5 +1,6 @@
 import { usersOf } from '../../src/contract/wording/volumes.ts';
 import { isHostPath } from '../../src/model/wording/index.ts';
+import { replacedCopyOf } from '../../src/model/wording/replaced-copy.ts';
 import { refresh, useApi, v1 } from './api.ts';
 import type { BackupSnapshot, VolumeOperationInfo, VolumeRecordInfo } from './types.ts';
 
@@ -99,13 +100,12 @@ export function instantsOf(records: readonly VolumeRecordInfo[], all: readonly B
 /** Returns what each restore has replaced in some volumes, newest first. The volumes of one restore get branches with the same time. */
 export function replacedStatesOf(records: readonly VolumeRecordInfo[], all: readonly BackupSnapshot[]): Instant[] {
   const entries = records.flatMap(({ ID, Stack, Branches = [] }) =>
-    Branches.flatMap(({ Generation, At }) => {
-      const ofGeneration = all.filter(
-        ({ VolumeIDs, Local }) => VolumeIDs?.includes(ID) && Local?.Generation === Generation - 1,
+    Branches.flatMap((branch) => {
+      const { At } = branch;
+      const copy = replacedCopyOf(
+        branch,
+        all.filter(({ VolumeIDs }) => VolumeIDs?.includes(ID)),
       );
-      const withReason = (reason: string) =>
-        ofGeneration.findLast(({ Local }) => Local?.Reason === reason && !Local.IsStandbyCopy);
-      const copy = withReason('replaced') ?? withReason('before-restore');
       return copy === undefined ? [] : { key: `${Stack} ${copy.NodeID} ${At}`, At, ID, copy };
     }),
   );
