@@ -1016,6 +1016,7 @@ export {
   protectionLabels,
 } from './stack/protection.ts';
 export {
+  BRIEF_LISTENER_WAIT_MS,
   COMPARE_LABEL,
   type EntryPointBaseline,
   MAX_COMPARED_PORTS,

@@ -1,12 +1,19 @@
 import { expect, test } from 'vitest';
 import { AgentWorld, complete, task, template } from '../../../test/support/agent/world.ts';
-import { isReady, probeProblem, REDIRECT_LOOP_STATUS, type ReleaseCheck, type TaskStatus } from '../../model/index.ts';
+import {
+  BRIEF_LISTENER_WAIT_MS,
+  isReady,
+  probeProblem,
+  REDIRECT_LOOP_STATUS,
+  type ReleaseCheck,
+  type TaskStatus,
+} from '../../model/index.ts';
 import type { ProbeRequest, ProbeResult } from '../dependencies.ts';
 
 const Requests = [{ Port: 80, Host: 'a.test', Scheme: 'https', Path: '/', Status: 200 }] as const;
 
 /** Starts one task, which does not listen yet, and responds with status 500. */
-async function start(initial: ReleaseCheck) {
+async function start(initial: ReleaseCheck, isDatabase = false) {
   const app = { ports: [] as number[], status: 500, isProberBroken: false, probes: 0 };
   const probe = async ({ target }: ProbeRequest): Promise<ProbeResult> => {
     app.probes++;
@@ -16,7 +23,10 @@ async function start(initial: ReleaseCheck) {
       return { outcome: ports.length > 0 ? 'success' : 'failure', message: 'no port', ports };
     return { outcome: status < 400 ? 'success' : 'failure', message: `HTTP status ${status}`, status };
   };
-  const world = new AgentWorld({ agent: { prober: { probe, release: () => undefined } } });
+  const world = new AgentWorld({
+    behave: () => ({ isDatabase }),
+    agent: { prober: { probe, release: () => undefined } },
+  });
   let index = 0;
   const assign = (check: ReleaseCheck | undefined) =>
     world.manager.assign(complete(++index, [{ ...task('t1'), ...(check && { ReleaseCheck: check }) }], [template()]));
@@ -47,6 +57,16 @@ test('a task is not ready until it listens on its published ports, and is not pr
 test('a container that exposes no port need not listen, unless its service publishes one', async () => {
   const { after } = await start({ Listener: 'if-exposed' });
   expect(await after(0)).toEqual([true, undefined]);
+});
+
+test.each([
+  ['as soon as it listens', [5432], 1_200],
+  ['after a while if it never listens', [], BRIEF_LISTENER_WAIT_MS],
+])('a server with a new command is ready %s', async (_name, ports, waitMs) => {
+  const { app, after } = await start({ Listener: 'briefly' }, true);
+  expect((await after(0))[0]).toBe(false);
+  app.ports = ports;
+  expect(await after(waitMs)).toEqual([true, undefined]);
 });
 
 test.each([

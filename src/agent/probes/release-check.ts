@@ -1,6 +1,7 @@
 /** The probes with which a release is compared with the one before it. See docs/design/release-checks.md. */
 import type { Instant } from '../../base/index.ts';
 import {
+  BRIEF_LISTENER_WAIT_MS,
   COMPARE_LABEL,
   describeClosedPort,
   describeRegression,
@@ -70,6 +71,7 @@ export class ReleaseCheckRunner {
   readonly #task: ProbedTask;
   readonly #check: ReleaseCheck;
   readonly #tracker: ProbeTracker;
+  readonly #startedAt: Instant;
   /** Since when the node has been unable to run the probes. */
   #brokenSince: Instant | undefined;
 
@@ -77,6 +79,7 @@ export class ReleaseCheckRunner {
     this.#prober = prober;
     this.#task = task;
     this.#check = check;
+    this.#startedAt = now;
     const thresholds = { failureThreshold: 1, successThreshold: 1 };
     this.#tracker = new ProbeTracker(
       { kind: 'Readiness', intervalMs: MAX_INTERVAL_MS, startPeriodMs: 0, ...thresholds },
@@ -101,6 +104,8 @@ export class ReleaseCheckRunner {
 
   /** Records the result of a round, and returns the new status if it must be reported. */
   record(result: ProbeResult, now: Instant): ProbeStatus | undefined {
+    if (this.#check.Listener === 'briefly' && now >= this.#startedAt + BRIEF_LISTENER_WAIT_MS)
+      return { State: 'passing', Message: 'the task need not listen' };
     this.#brokenSince = result.outcome === 'error' ? (this.#brokenSince ?? now) : undefined;
     // A fault of the node must not fail a release, so the task then starts unchecked.
     const isAbandoned = this.#brokenSince !== undefined && now >= this.#brokenSince + BROKEN_CHECK_WAIT_MS;
@@ -115,6 +120,7 @@ export class ReleaseCheckRunner {
     const closed = this.#check.Ports?.find((port) => !result.ports?.includes(port));
     if (closed !== undefined) return { outcome: 'failure', message: describeClosedPort(closed) };
     if (result.outcome === 'success') return result;
+    if (this.#check.Listener === 'briefly') return result;
     const advice = `if that is intended, set the service label ${COMPARE_LABEL}=false`;
     return { ...result, message: `${result.message}, unlike the previous release; ${advice}` };
   }

@@ -14,13 +14,17 @@ export const COMPARE_LABEL = 'ruche.update.compare';
 /** The number of a service's published ports that are compared. */
 export const MAX_COMPARED_PORTS = 32;
 
+/** How long a server with a new command may take to listen before it counts as a worker, in milliseconds. */
+export const BRIEF_LISTENER_WAIT_MS = 15_000;
+
 /** What a new task without a health check must do before it is ready, because the release before it did so. */
 export interface ReleaseCheck {
   /**
    * The task must listen on a TCP port that other machines can reach. A container that exposes no port is exempt,
-   * because its new image may no longer be a server.
+   * because its new image may no longer be a server. With `briefly`, so is a task that has not listened within
+   * `BRIEF_LISTENER_WAIT_MS`. That value needs the feature level of version 0.7.
    */
-  readonly Listener?: 'if-exposed';
+  readonly Listener?: 'if-exposed' | 'briefly';
   /** The task must listen on each of these ports, which are the targets of published ones. */
   readonly Ports?: readonly number[];
   /** The task must respond to each of these no worse than with `Status`. See `isRegression`. */

@@ -165,7 +165,7 @@ const comparedRequest = object(
 export const releaseCheck = object(
   {},
   {
-    Listener: oneOf('if-exposed'),
+    Listener: oneOf('if-exposed', 'briefly'),
     Ports: list(port, MAX_COMPARED_PORTS),
     Requests: list(comparedRequest, MAX_ROUTES_PER_SERVICE + MAX_COMPARED_PORTS),
     AcceptedStatus: count,

@@ -26,7 +26,7 @@ printf 'Content-Type: text/plain\\r\\n\\r\\nok'
 `;
 
 /** The API listens only after two seconds. The worker is ready only when the test lets it. */
-const composeFile = (version: number) => `services:
+const composeFile = (version: number, options: string) => `services:
   web:
     build: .
     environment: {API: "http://api/"}
@@ -34,7 +34,7 @@ const composeFile = (version: number) => `services:
     labels: {ruche.http.host: shop.test, ruche.http.port: "80", ruche.http.tls: "off", ruche.http.wait: 10m}
   api:
     build: .
-    command: sh -c "sleep 2; exec httpd -f -h /www"
+    command: sh -c "sleep 2; exec httpd -f -h /www ${options}"
     environment: {VERSION: "${version}"}
     volumes: [api:/data]
   worker:
@@ -56,8 +56,8 @@ describe('the services behind a site', { timeout: TEST_TIMEOUT_MS }, () => {
       signal: AbortSignal.timeout(OPERATION_TIMEOUT_MS),
     });
 
-  async function release(version: number): Promise<string> {
-    await writeFile(join(root, 'compose.yaml'), composeFile(version));
+  async function release(version: number, options = ''): Promise<string> {
+    await writeFile(join(root, 'compose.yaml'), composeFile(version, options));
     return await ruche('deploy --yes --name shop --builder cluster', ['-f', join(root, 'compose.yaml')]);
   }
 
@@ -78,6 +78,7 @@ describe('the services behind a site', { timeout: TEST_TIMEOUT_MS }, () => {
 
   test.each([
     ['a release', () => release(2)],
+    ['a new command', () => release(2, '-v')],
     ['a restart', () => ruche('restart shop_api')],
   ])('%s of an API fails no request', async (_name, change) => {
     const { id } = await runningTask('shop_api');

@@ -2,6 +2,7 @@ import type { Cancel } from '../../../src/base/index.ts';
 import { checkedPorts, releaseCheckOf } from '../../../src/control/index.ts';
 import { needsExamination } from '../../../src/control/replicas/tasks/index.ts';
 import {
+  BRIEF_LISTENER_WAIT_MS,
   type CheckedPort,
   type ContainerId,
   equalCanonical,
@@ -151,7 +152,9 @@ export class FakeAgents {
     const check = releaseCheckOf(this.#world.view, task) ?? {};
     const { Listener, Ports = [], Requests = [], AcceptedStatus, IsSuperseded } = check;
     if (IsSuperseded) return task.Status.Probes?.Release;
-    const mustListen = Listener !== undefined && this.exposedPorts(task).length > 0;
+    const now = this.#world.clock.now();
+    const isExcused = Listener === 'briefly' && now >= (this.#startedAt.get(task.ID) ?? now) + BRIEF_LISTENER_WAIT_MS;
+    const mustListen = Listener !== undefined && !isExcused && this.exposedPorts(task).length > 0;
     const hasClosedPort = Ports.some((port) => !this.listensOn(task, port));
     if (hasClosedPort || (mustListen && this.#behaviorOf(task).ports?.length === 0))
       return { State: 'pending', Message: 'no port' };

@@ -4,8 +4,10 @@ import {
   checkedDatabaseOf,
   type EntryPointBaseline,
   equalCanonical,
+  hasFeatureLevel,
   httpRoutes,
   isJob,
+  LEVEL_0_7,
   labelValue,
   MIN_ERRORS,
   probesOf,
@@ -179,13 +181,14 @@ function workingRequests({ response, requests }: EntryPointExamination): string[
   return reliable.slice(0, MAX_WORKING_REQUESTS).map(({ key }) => key);
 }
 
-/** Reports whether the successor of a task that listens must do so too, if it has no entry point that requires more. */
-export function mustKeepListening({ live, desired }: ServiceChange): boolean {
-  if (live === undefined || desired === undefined || usesHostNetwork(desired.Spec)) return false;
+/** Returns the rule for the successor of a task that listens, if it has no entry point that requires more. */
+export function listenerRuleOf(view: View, { live, desired }: ServiceChange): ReleaseCheck['Listener'] {
+  if (live === undefined || desired === undefined || usesHostNetwork(desired.Spec)) return undefined;
   // A task with a route is never ready before it listens on the route's port.
-  if (httpRoutes(desired.Spec.Labels).length > 0) return false;
-  // Another command can turn a server into a worker.
-  return equalCanonical(commandOf(live.Spec), commandOf(desired.Spec));
+  if (httpRoutes(desired.Spec.Labels).length > 0) return undefined;
+  if (equalCanonical(commandOf(live.Spec), commandOf(desired.Spec))) return 'if-exposed';
+  // Another command usually has other options for the same server, but it can also start a worker.
+  return hasFeatureLevel(view, LEVEL_0_7) ? 'briefly' : undefined;
 }
 
 function commandOf({ TaskTemplate }: ServiceSpec) {

@@ -65,5 +65,5 @@ function describeTaskRule({ hasOwnRule, baseline }: ComparedChange, spec: Servic
   if (hasOwnRule) return 'pass its health check';
   const ports = new Set(own.filter(({ route, before }) => route || before.WasListening).map(({ port }) => `${port}`));
   if (ports.size > 0) return `listen on port ${formatList([...ports])}`;
-  return baseline?.Listener === undefined ? 'start and keep running' : 'listen on a port';
+  return baseline?.Listener === 'if-exposed' ? 'listen on a port' : 'start and keep running';
 }

@@ -147,6 +147,15 @@ test('the check of new tasks is gone after the release, and a rollback has none'
   expect(world.rollBack().State).toBe('succeeded');
 });
 
+test('a server with other options is not ready before it listens, but need not do so', () => {
+  const world = running(service('db', 'db:1'));
+  world.agents.setBehavior('db:2', { exposes: [3306], ports: [] });
+  world.start([service('db', 'db:2', { container: { Args: ['--verbose'] } })]);
+  world.run(10);
+  expect(world.stack.Deployment.Services).toMatchObject([{ State: 'rolling', Ready: 0 }]);
+  expect(world.finish().State).toBe('succeeded');
+});
+
 test('a new task gets traffic in spite of its errors once the old task has stopped', () => {
   const world = running(web('web:1'));
   const old = world.assignedTask(world.named('web').ID);

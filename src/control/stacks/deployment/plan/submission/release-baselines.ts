@@ -6,7 +6,7 @@ import {
   entryPointBaselines,
   hasReadinessRule,
   isCompared,
-  mustKeepListening,
+  listenerRuleOf,
   type Observation,
   observationsOf,
   readinessCheckOf,
@@ -65,10 +65,10 @@ export function planComparison(
     const wasListening = (startsTasks && examination?.task?.isListening) || lastGood?.listeners.has(name);
     const hasOpenPort = EntryPoints.some(({ WasListening }) => WasListening);
     const holdsTasks = origin === 'deploy' && !hasOwnRule;
-    const needsListener = holdsTasks && wasListening && !hasOpenPort && mustKeepListening(change);
-    if (!needsListener && EntryPoints.length === 0) return uncompared;
+    const Listener = holdsTasks && wasListening && !hasOpenPort ? listenerRuleOf(proposed.view, change) : undefined;
+    if (Listener === undefined && EntryPoints.length === 0) return uncompared;
     const baseline: ReleaseBaseline = {
-      ...(needsListener && { Listener: 'if-exposed' }),
+      ...(Listener !== undefined && { Listener }),
       ...(acceptedStatus !== undefined && { AcceptedStatus: acceptedStatus }),
       EntryPoints,
     };
@@ -106,7 +106,7 @@ function lastGoodRelease(
       return results === undefined ? [] : { service, entryPoint, results };
     });
   });
-  const listeners = inherited.filter(({ Baseline }) => Baseline?.Listener !== undefined).map(({ Name }) => Name);
+  const listeners = inherited.filter(({ Baseline }) => Baseline?.Listener === 'if-exposed').map(({ Name }) => Name);
   return { observations, listeners: new Set(listeners) };
 }
 
