@@ -22,6 +22,16 @@ describe('planContainer', () => {
     expect([hostnameWith({}), hostnameWith({ Hostname: 'mine' })]).toEqual(['0123456789ab', 'mine']);
   });
 
+  test('runs PostgreSQL below an init process, unless its spec says otherwise', () => {
+    const initOf = (server: string, spec: ContainerSpec = {}) => {
+      const ServiceLabels = { 'ruche.database.server': server, 'ruche.database.directory': '/data' };
+      return planContainer(task('t1'), { ...template(spec), ServiceLabels }, node).create.HostConfig?.Init;
+    };
+    expect(initOf('PostgreSQL 18')).toBe(true);
+    expect(initOf('PostgreSQL 18', { Init: false })).toBe(false);
+    expect(initOf('MariaDB 10.11')).toBeUndefined();
+  });
+
   test('passes on the domain name of the sysctl only if it is valid', () => {
     const domainWith = (name: string) => plan({ Sysctls: { 'kernel.domainname': name } }).create.Domainname;
     expect(['example.test', 'a\n192.0.2.1 db', ''].map(domainWith)).toEqual(['example.test', undefined, undefined]);

@@ -5,6 +5,7 @@ import {
   belongsToPreview,
   type ContainerSpec,
   DOCKER_SOCKETS,
+  databaseOf,
   effectiveTaskSpec,
   expandContainer,
   exposedPortsOf,
@@ -100,6 +101,7 @@ export function planContainer(task: AssignedTask, template: TaskTemplate, node: 
     ...optionalField('Healthcheck', databaseCheck(template) ?? spec.Healthcheck),
     HostConfig: {
       ...hostConfig(template.Spec, hasViewerSocket(template.ServiceLabels) ? withViewerSocket(spec) : spec),
+      ...(spec.Init === undefined && needsInit(template) && { Init: true }),
       ...(belongsToPreview({ Labels: template.ServiceLabels }) && previewLimits(template)),
     },
   };
@@ -161,4 +163,12 @@ function swarmLabels(task: AssignedTask, template: TaskTemplate, name: string): 
 function taskEnv({ GenericResources = [], Volumes = [] }: AssignedTask): string[] {
   const awaitsDump = Volumes.some(({ AwaitsDump }) => AwaitsDump);
   return [...genericResourceEnv(GenericResources), ...(awaitsDump ? ['RUCHE_AWAITS_DUMP=true'] : [])];
+}
+
+/**
+ * As process 1, PostgreSQL adopts the orphans of a canceled dump or of a health check. It takes their death for the crash
+ * of a backend, so it drops all connections and empties the unlogged tables.
+ */
+function needsInit({ ServiceLabels: Labels = {} }: TaskTemplate): boolean {
+  return databaseOf({ Labels })?.name === 'PostgreSQL';
 }
