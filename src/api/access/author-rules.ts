@@ -1,12 +1,12 @@
 /** Content that a deployment takes from the cluster gets no privilege that its author lacked. See docs/design/checkouts.md. */
 
 import { formatList, plainMessageOf, RucheError } from '../../base/index.ts';
-import type { InheritedInput, ProposedRevision } from '../../control/index.ts';
-import { type Author, advise, Permissions, type ServiceSpec } from '../../model/index.ts';
+import { baseRevision, type InheritedInput, type ProposedRevision } from '../../control/index.ts';
+import { type Author, advise, imageReferenceOf, Permissions, type ServiceSpec } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { invalid } from '../http/errors.ts';
 import type { Exchange } from '../http/exchange.ts';
-import { checkStackClaims } from '../manager/stack-claims.ts';
+import { checkImageOwners, checkPortClaims } from '../manager/stack-claims.ts';
 import { missingPrivileges, networkRequirements } from './privileges.ts';
 
 /** Returns the user of a request with their present grants, or `undefined` for an administrator. */
@@ -65,7 +65,8 @@ function checkAuthor(view: View, proposed: ProposedRevision, author: Author, inp
 }
 
 /** Returns why an author could not have created the new networks of a revision, or claimed its ports and images. */
-function stackProblem(view: View, { stack, content }: ProposedRevision, specs: readonly ServiceSpec[], author: Author) {
+function stackProblem(view: View, proposed: ProposedRevision, specs: readonly ServiceSpec[], author: Author) {
+  const { stack, content } = proposed;
   const permissions = new Permissions(author.Grants);
   for (const { ID, Name, Spec } of content.Networks) {
     if (Spec === undefined || view.get('network', ID) !== undefined) continue;
@@ -74,11 +75,25 @@ function stackProblem(view: View, { stack, content }: ProposedRevision, specs: r
       if (!permissions.allowsIn(stack, required)) return `network ${Name} requires ${required}`;
     }
   }
+  const named = specs.filter((spec) => !isNewBuild(view, proposed, spec));
   try {
-    checkStackClaims(view, permissions, stack, specs);
+    checkPortClaims(view, permissions, stack, specs);
+    checkImageOwners(view, permissions, stack, named);
     return undefined;
   } catch (error) {
     if (!(error instanceof RucheError)) throw error;
     return plainMessageOf(error);
   }
+}
+
+/**
+ * Reports whether the client of this request has built a service's image. The content then determines the tag, so no variable
+ * has chosen it. A tag from an earlier record does not count, because an operator may have written that record.
+ */
+function isNewBuild(view: View, { stack, content }: ProposedRevision, spec: ServiceSpec): boolean {
+  const image = imageReferenceOf(spec);
+  if (content.Checkout?.Builds?.[spec.Name ?? '']?.Image !== image) return false;
+  const tag = image.slice(image.lastIndexOf(':') + 1);
+  const earlier = Object.values(baseRevision(view, stack)?.content.Checkout?.Builds ?? {});
+  return earlier.every(({ Image = '' }) => !Image.includes(tag));
 }

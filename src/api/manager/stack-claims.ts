@@ -39,6 +39,18 @@ export function checkStackClaims(
   specs: readonly ServiceSpec[],
   kept: readonly ServiceSpec[] = [],
 ): void {
+  checkPortClaims(view, permissions, stack, specs, kept);
+  checkImageOwners(view, permissions, stack, specs);
+}
+
+/** Like `checkStackClaims`, for only the published ports. */
+export function checkPortClaims(
+  view: View,
+  permissions: Permissions,
+  stack: string | undefined,
+  specs: readonly ServiceSpec[],
+  kept: readonly ServiceSpec[] = [],
+): void {
   const isUngranted = ({ PublishedPort = 0 }: PortConfig) => !permissions.allowsIn(stack, `port:${PublishedPort}`);
   const ports = specs.flatMap(({ EndpointSpec }) => fixedPorts(EndpointSpec?.Ports));
   checkPortNumbers(view, permissions, stack, ports.filter(isUngranted));
@@ -49,7 +61,6 @@ export function checkStackClaims(
     throw denied(
       `the stack would publish ${count} ports, but the limit is ${limit}; an administrator can grant a range with "${COMMAND.userGrant} --allow port:FIRST-LAST", or raise the cluster label ruche.limits.stack-ports`,
     );
-  checkImageOwners(view, permissions, stack, specs);
 }
 
 /** Returns a function that reports whether a port number is open to all operators. */

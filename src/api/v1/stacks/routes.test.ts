@@ -309,6 +309,24 @@ test("an operator's rotation does not replace the file of a service that gains p
   expect((await plan(project('original', hostRoot))).Warnings).toEqual([...kept, optedOut]);
 });
 
+test("an operator's variable does not block an administrator's new build, but cannot name an image", async () => {
+  const Image = 'shop-web:build-66818ef2f2e3';
+  const Checkout = { Builds: { shop_web: { Image } } };
+  const plan = (fields: object) =>
+    api.root('POST', `${SHOP}/deploy?dry-run=true`, {
+      ...web({ Image }),
+      Variables: { Generation: 1, Names: ['MODE'] },
+      ...fields,
+    });
+  await api.send(operator, 'POST', `${SHOP}/variables`, { Variables: [{ Name: 'MODE', Value: 'live' }] });
+  await expect(plan({})).rejects.toThrow(/olga supplied the variable MODE.*none of your stacks has the image/);
+  expect(await plan({ Checkout })).toMatchObject({ Stack: 'shop' });
+
+  await api.send(operator, 'POST', `${SHOP}/deploy`, { ...web(), Checkout });
+  await finish();
+  await expect(plan({ Checkout })).rejects.toThrow('none of your stacks has the image');
+});
+
 test('a file with retired content never brings back a rotation that a deployment has replaced', async () => {
   const project = (content: string) => ({
     ...web({ Configs: [{ ConfigName: 'shop_init', File: { Name: '/init.sh' } }] }),
