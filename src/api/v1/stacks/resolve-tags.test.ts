@@ -60,6 +60,18 @@ test('a tag that has moved is a change, and the registry is asked once with the 
   expect(Services).toMatchObject([{ ImageDigest: digest(2) }, { ImageDigest: digest(2) }]);
 });
 
+test('a service that returns to a stack asks for the build that its tag last stood for', async () => {
+  const Origin = { NodeID: 'lost-manager', TaggedAt: 1 };
+  const pin = { Source: 'cluster', Images: [{ ID: digest(7), Architecture: 'amd64' }], Origin } as unknown as ImagePin;
+  built = pin;
+  await deploy(stack({}, 'tool:latest'));
+  built = undefined;
+  await deploy(stack());
+  queries = [];
+  await plan(stack({}, 'tool:latest'));
+  expect(queries[0]?.lastPin).toEqual(pin);
+});
+
 test('a deployed tag that cannot be resolved is an error, and a new one is a warning', async () => {
   registry = () => Promise.reject(new Error('connection refused'));
   const operator = await api.user('olga', { Role: 'operator', Stack: 'shop' });

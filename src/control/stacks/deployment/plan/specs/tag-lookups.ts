@@ -1,9 +1,12 @@
 /** Finds the image tags that a deployment must resolve to digests. */
 import {
+  type ImagePin,
   imageReferenceOf,
   isMutableReference,
   normalImageTag,
   type PullPolicy,
+  stackId,
+  stackRevisionId,
   tagOfReference,
 } from '../../../../../model/index.ts';
 import type { View } from '../../../../../store/index.ts';
@@ -32,9 +35,25 @@ export function tagLookups(view: View, { stack, services, pullPolicies }: Accept
     const live = liveServices.get(service);
     const liveTag = live && tagOfReference(imageReferenceOf(live.Spec));
     const credentials = Credentials ?? (live && reusableCredentials(live, spec));
-    const lastPin = live && lastPinOfTag(live, reference);
+    const lastPin = (live && lastPinOfTag(live, reference)) ?? lastBuildOfTag(view, stack, reference);
     const query = { reference, stack, spec, credentials, lastPin, isForDeployment: true };
     const isDeployed = liveTag !== undefined && normalImageTag(liveTag) === normalImageTag(reference);
     return { service, policy: pullPolicies.get(service) ?? 'always', query, isDeployed };
   });
+}
+
+/**
+ * Returns the image that a tag last stood for in the stack's revisions, if it was built or loaded on a manager. The tag itself
+ * is lost with that manager, as in a restore of the cluster, and must not turn into a registry's image of that name.
+ */
+function lastBuildOfTag(view: View, stack: string, reference: string): ImagePin | undefined {
+  const history = view.get('stack', stackId(stack))?.History ?? [];
+  const services = history.flatMap(
+    ({ Number: number }) => view.get('stackRevision', stackRevisionId(stack, number))?.Internal.Content.Services ?? [],
+  );
+  const pin = services.findLast(({ Spec, Pin }) => {
+    const tag = tagOfReference(imageReferenceOf(Spec));
+    return Pin !== undefined && tag !== undefined && normalImageTag(tag) === normalImageTag(reference);
+  })?.Pin;
+  return pin?.Source === 'cluster' && pin.Origin !== undefined ? pin : undefined;
 }
