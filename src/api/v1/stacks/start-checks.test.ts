@@ -65,7 +65,15 @@ test('the fit is unknown if a node cannot be checked', async () => {
 
 const nodes = ['a', 'b'].map((ID) => ({ ID, Spec: {}, Description: { Hostname: ID } }) as unknown as Node);
 const hosts = new Map(nodes.map(({ ID }) => [ID, { missingPaths: new Set([`/${ID}`]), ulimitCeilings: {} }]));
-const check = { service: 'web', paths: ['/b'], ulimits: [], nanoCpus: 0, nodes, needsAllNodes: false };
+const check = {
+  service: 'web',
+  paths: ['/b'],
+  ulimits: [],
+  nanoCpus: 0,
+  dockerOptions: [],
+  nodes,
+  needsAllNodes: false,
+};
 
 test('a service that only some nodes can start does not fit, and the plan names those nodes', () => {
   const Reason = expect.stringMatching(/^on b, the host path .*only a can start it.*ruche.placement.node=a$/);

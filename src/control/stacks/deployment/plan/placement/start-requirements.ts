@@ -25,6 +25,8 @@ interface StartRequirements {
   readonly ulimits: ReadonlyArray<{ readonly name: string; readonly hard: number }>;
   /** The CPU limit, or 0. An engine rejects one that exceeds the node's CPUs. */
   readonly nanoCpus: number;
+  /** The options that only a Docker Engine supports, as phrases. */
+  readonly dockerOptions: readonly string[];
 }
 
 /** A service whose new tasks have requirements, with the nodes that may get them. */
@@ -81,12 +83,12 @@ export function hasStartRequirements(stack: readonly ServiceSpec[]): boolean {
   return stack.some((spec) => !isEmpty(requirementsOf(spec, stack)));
 }
 
-function isEmpty({ paths, ulimits, nanoCpus }: StartRequirements): boolean {
-  return paths.length === 0 && ulimits.length === 0 && nanoCpus === 0;
+function isEmpty({ paths, ulimits, nanoCpus, dockerOptions }: StartRequirements): boolean {
+  return paths.length === 0 && ulimits.length === 0 && nanoCpus === 0 && dockerOptions.length === 0;
 }
 
 /**
- * Returns what a node needs in order to start a service's tasks: host paths, ulimits and CPUs.
+ * Returns what a node needs in order to start a service's tasks: host paths, ulimits, CPUs and an engine.
  *
  * @param stack The specs of all services in the revision.
  */
@@ -106,7 +108,21 @@ export function requirementsOf(spec: ServiceSpec, stack: readonly ServiceSpec[])
     .map(({ Name = '', Hard = 0 }) => ({ name: Name, hard: Number(Hard) }))
     // An unlimited number of open files selects the node's maximum.
     .filter(({ name, hard }) => name !== 'nofile' || hard >= 0);
-  return { paths, ulimits, nanoCpus: limits(TaskTemplate).nanoCpus };
+  return { paths, ulimits, nanoCpus: limits(TaskTemplate).nanoCpus, dockerOptions: dockerOptionsOf(spec) };
+}
+
+function dockerOptionsOf({ TaskTemplate }: ServiceSpec): string[] {
+  const { Mounts = [], Privileges } = TaskTemplate?.ContainerSpec ?? {};
+  const options: string[] = [];
+  for (const { Target, VolumeOptions } of Mounts) {
+    const { Name: driver, Options } = VolumeOptions?.DriverConfig ?? {};
+    const isLocal = !driver || driver === 'local';
+    if (VolumeOptions?.Subpath) options.push(`the subpath of the volume at ${Target}`);
+    if (isLocal && Options?.size !== undefined) options.push(`the size of the volume at ${Target}`);
+  }
+  const label = Privileges?.SELinuxContext ?? {};
+  if (!label.Disable && (label.User || label.Role || label.Type || label.Level)) options.push('the SELinux label');
+  return options;
 }
 
 function bindMounts({ TaskTemplate }: ServiceSpec) {
@@ -114,7 +130,8 @@ function bindMounts({ TaskTemplate }: ServiceSpec) {
 }
 
 /** Returns the reasons why a node would reject a task, each with its remedy. */
-export function startObstacles({ paths, ulimits, nanoCpus }: StartRequirements, node: Node, host: HostState): string[] {
+export function startObstacles(requirements: StartRequirements, node: Node, host: HostState): string[] {
+  const { paths, ulimits, nanoCpus, dockerOptions } = requirements;
   const obstacles = paths
     .filter((path) => host.missingPaths.has(path))
     .map((path) => `the host path ${path} does not exist (put the file or the directory there, or remove the mount)`);
@@ -126,5 +143,8 @@ export function startObstacles({ paths, ulimits, nanoCpus }: StartRequirements, 
   const available = Number(node.Description?.Resources?.NanoCPUs ?? 0);
   if (available > 0 && nanoCpus > available)
     obstacles.push(`the limit of ${nanoCpus / 1e9} CPUs is too high (lower it to ${available / 1e9})`);
+  if (node.Description?.Internal?.Runc?.Engine === 'embedded')
+    for (const option of dockerOptions)
+      obstacles.push(`the embedded engine does not support ${option} (remove it, or use a Docker Engine there)`);
   return obstacles;
 }
