@@ -23,6 +23,7 @@ interface RestoreFlags extends ConnectionOptions {
   readonly at?: string;
   readonly snapshot?: readonly string[];
   readonly fromTrash?: true;
+  readonly allowEmptyVolumes?: true;
   readonly node?: string;
   readonly dryRun?: true;
   readonly yes?: true;
@@ -46,6 +47,10 @@ export function registerRestore(program: Command): void {
         .conflicts(['at', 'fromTrash']),
     )
     .option('--from-trash', 'Restore what was removed or replaced last')
+    .option(
+      '--allow-empty-volumes',
+      'With --from-trash, start a removed stack even if one of its volumes is not in the trash',
+    )
     .addOption(
       new Option(
         '--node <node>',
@@ -65,6 +70,7 @@ async function restoreByName(
   typed: string | undefined,
   flags: RestoreFlags,
 ): Promise<void> {
+  if (flags.allowEmptyVolumes && !flags.fromTrash) throw usageError('--allow-empty-volumes needs --from-trash');
   if (flags.snapshot !== undefined) return await restore(fullName, flags);
   if (flags.at === undefined && !flags.fromTrash) {
     const isFile = typed !== undefined && statSync(typed, { throwIfNoEntry: false })?.isFile();
@@ -115,8 +121,9 @@ export function chooseByTime<Entry>(
 
 async function restoreStack(daemon: DaemonAddress, removal: TrashedStackInfo, flags: RestoreFlags): Promise<void> {
   const { Name: name, RemovedAt } = removal;
+  const request = { RemovedAt, ...(flags.allowEmptyVolumes && { AllowEmptyVolumes: true }) };
   const submit = (DryRun: boolean) =>
-    fetchApi(daemon, v1('POST /stacks/{name}/restore', { name, body: { RemovedAt, DryRun } }), START_OPTIONS);
+    fetchApi(daemon, v1('POST /stacks/{name}/restore', { name, body: { ...request, DryRun } }), START_OPTIONS);
   const plan = await submit(true);
   printPlain(...describePlan(removal, plan));
   if (flags.dryRun) return;

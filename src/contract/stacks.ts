@@ -428,6 +428,7 @@ export type TrashedStackInfo = Type.Static<typeof trashedStackSchema>;
 const stackRestoreRequestSchema = Type.Object(
   {
     RemovedAt: text('the time of the removal, as the list of the trash has it'),
+    AllowEmptyVolumes: optional(flag('With `true`, the stack starts even if the trash has no copy of a volume.')),
     DryRun: optional(flag('With `true`, nothing changes.')),
   },
   { title: 'StackRestoreRequest', additionalProperties: false },

@@ -22,7 +22,7 @@ describe('planContainer', () => {
     expect([hostnameWith({}), hostnameWith({ Hostname: 'mine' })]).toEqual(['0123456789ab', 'mine']);
   });
 
-  test('runs PostgreSQL below an init process, unless its spec says otherwise', () => {
+  test('runs PostgreSQL below an init process, unless its spec turns that off', () => {
     const initOf = (server: string, spec: ContainerSpec = {}) => {
       const ServiceLabels = { 'ruche.database.server': server, 'ruche.database.directory': '/data' };
       return planContainer(task('t1'), { ...template(spec), ServiceLabels }, node).create.HostConfig?.Init;

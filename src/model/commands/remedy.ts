@@ -158,7 +158,12 @@ export const remedySchema = Type.Union(
     Type.Object({ Kind: oneOf('store-registry-login'), Stack: optional(text()), Registry: text() }),
     Type.Object({ Kind: oneOf('set-variable', 'remove-variable', 'rotate-secret', 'rotate-config'), Name: text() }),
     Type.Object({ Kind: oneOf('remove-secret', 'remove-config', 'remove-network'), Name: text() }),
-    Type.Object({ Kind: oneOf('restore-stack'), Stack: text(), RemovedAt: optional(text()) }),
+    Type.Object({
+      Kind: oneOf('restore-stack'),
+      Stack: text(),
+      RemovedAt: optional(text()),
+      AllowEmptyVolumes: optional(flag()),
+    }),
     Type.Object({
       Kind: oneOf('switch-to-standby'),
       Replica: text('A name such as db.1.'),

@@ -123,7 +123,14 @@ const commands: { readonly [Kind in Remedy['Kind']]: (remedy: Remedy & { Kind: K
   'follow-deployment': ({ Stack }) => line('ruche stack wait', Stack),
   'list-revisions': ({ Stack }) => line('ruche stack history', Stack),
   'list-variables': ({ Stack }) => line('ruche env ls -p', Stack),
-  'restore-stack': ({ Stack, RemovedAt }) => line('ruche restore', Stack, '--from-trash', ...option('--at', RemovedAt)),
+  'restore-stack': ({ Stack, RemovedAt, AllowEmptyVolumes }) =>
+    line(
+      'ruche restore',
+      Stack,
+      '--from-trash',
+      ...option('--at', RemovedAt),
+      AllowEmptyVolumes && '--allow-empty-volumes',
+    ),
   'roll-back-stack': ({ Stack, Revision, WithData }) => line('ruche rollback', Stack, Revision, WithData && '--data'),
   'trash-stack': ({ Stack }) => line('ruche stack rm', Stack, '--volumes'),
   'remove-stack': ({ Stack }) => line('ruche stack rm', Stack),

@@ -294,7 +294,7 @@ async function removeStackWithVolumes(session: Session): Promise<void> {
 async function restoreFromTrash(session: Session): Promise<void> {
   const { world, server, api } = session;
   const RemovedAt = trashedStacks(server.manager.view(), DATA_STACK).at(-1)?.removedAt ?? '';
-  await api.handlers['POST /stacks/{name}/restore'](api.request(DATA_STACK), { RemovedAt });
+  await api.handlers['POST /stacks/{name}/restore'](api.request(DATA_STACK), { RemovedAt, AllowEmptyVolumes: true });
   await waitForDeployment(session);
   const { Started = [] } = server.manager.view().get('stack', stackId(DATA_STACK))?.Deployment.VolumeSteps ?? {};
   for (const id of Started) {

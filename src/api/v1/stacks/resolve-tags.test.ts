@@ -60,7 +60,7 @@ test('a tag that has moved is a change, and the registry is asked once with the 
   expect(Services).toMatchObject([{ ImageDigest: digest(2) }, { ImageDigest: digest(2) }]);
 });
 
-test('a service that returns to a stack asks for the build that its tag last stood for', async () => {
+test('a service that returns to a stack is resolved with the build that its tag last stood for', async () => {
   const Origin = { NodeID: 'lost-manager', TaggedAt: 1 };
   const pin = { Source: 'cluster', Images: [{ ID: digest(7), Architecture: 'amd64' }], Origin } as unknown as ImagePin;
   built = pin;

@@ -13,6 +13,7 @@ import {
   mayBeSameHost,
   nextRestoreWrite,
   StagedView,
+  type TrashedStack,
   timeOfDay,
   trashedRecordsOf,
   trashedStacks,
@@ -65,13 +66,14 @@ export function listTrashedStacks(view: View): TrashedStackInfo[] {
  * Puts back what the store had of a removed stack, which grants nothing that its operators lacked before the removal. It
  * then submits one rollback, whose first steps restore the volumes. Those steps and the rollback are authorized as usual.
  *
- * @throws {RucheError} `stack-conflict` if the stack exists again, or if the node of a volume does not respond.
+ * @throws {RucheError} `stack-conflict` if the stack exists again, if the node of a volume does not respond, or if
+ *   a volume would start empty without `AllowEmptyVolumes`.
  */
 export async function restoreStack(
   ports: ApiPorts,
   submit: Submit,
   exchange: Exchange,
-  { RemovedAt, DryRun }: RequestOf<'POST /stacks/{name}/restore'>,
+  { RemovedAt, AllowEmptyVolumes, DryRun }: RequestOf<'POST /stacks/{name}/restore'>,
 ): Promise<StackRestorePlan> {
   const { swarm, random } = ports;
   const name = exchange.param('name');
@@ -110,6 +112,8 @@ export async function restoreStack(
   const choices = missing.map((record) => ({ record, copy: chooseCopy(record, Snapshots) }));
   const absent = choices.flatMap(({ record, copy }) => (copy && isRemovedVolume(record, copy) ? [] : record));
   await checkNoUnknownTrash(ports, view, absent, exchange.signal);
+  const lost = choices.flatMap(({ record, copy }) => (copy === undefined ? record : []));
+  if (lost.length > 0 && !AllowEmptyVolumes) throw emptyStartError(view, removal, lost);
   const records = choices.flatMap(({ record, copy }) => (copy === undefined ? [] : record));
   const removedLater = volumesRemovedLater(view, removal, Snapshots);
 
@@ -260,12 +264,28 @@ function isRemovedVolume({ NodeID }: VolumeRecord, copy: BackupSnapshot): boolea
   return copy.NodeID === NodeID && copy.Local?.Reason === 'removed';
 }
 
+/** Returns the error for a stack that would start without the data of some volumes. */
+function emptyStartError(view: View, { name, removedAt }: TrashedStack, lost: readonly VolumeRecord[]): RucheError {
+  const causes = lost.map((record) => describeAbsence(view, record)).join('; ');
+  const start = { Kind: 'restore-stack', Stack: name, RemovedAt: removedAt, AllowEmptyVolumes: true } as const;
+  const saved = lost.find(({ LastBackup }) => LastBackup !== undefined);
+  const reason =
+    saved === undefined
+      ? advise`${causes}; to start the stack without that data, run: ${start}`
+      : advise`${causes}; to start the stack without that data, run "${start}", and then restore a backup from "${{ Kind: 'search-snapshots', Name: saved.Name }}"`;
+  return controlError('stack-conflict', { reason });
+}
+
+function describeAbsence(view: View, record: VolumeRecord): string {
+  const hasLostNode = view.get('node', record.NodeID) === undefined;
+  const cause = hasLostNode ? 'that node has been removed' : 'it was empty or has been deleted';
+  return `the trash does not have volume ${record.Name} from ${hostnameOfData(view, record)}, because ${cause}`;
+}
+
 function describeLoss(view: View, record: VolumeRecord, copy: BackupSnapshot | undefined): Warning | undefined {
   if (copy !== undefined && isRemovedVolume(record, copy)) return undefined;
-  const { Name, NodeID, LastBackup } = record;
-  const hasLostNode = view.get('node', NodeID) === undefined;
-  const cause = hasLostNode ? 'that node has been removed' : 'it was empty or has been deleted';
-  const parts = [`the trash does not have volume ${Name} from ${hostnameOfData(view, record)}, because ${cause}`];
+  const { Name, LastBackup } = record;
+  const parts = [describeAbsence(view, record)];
   if (copy === undefined) parts.push('it starts empty');
   else if (isSetAside(copy)) parts.push(`it gets ${describeCopyOrigin(copy)} on ${copy.Hostname}`);
   else parts.push(`it gets the copy on ${copy.Hostname} from ${formatTimestamp(copy.Time)}`);

@@ -555,6 +555,21 @@ test('does not restore a removed stack without a trashed volume whose mark is un
   expect(raw).toMatch(/damaged-host has ruche-trash-s7 in its trash without a readable mark.*shop_gone/);
 });
 
+test('starts a removed stack without the data of a lost node only if the request allows that', async () => {
+  const trashed = view().get('trashedObject', 'trashed') ?? expect.unreachable();
+  const model = view().get('volumeRecord', 'shop-record') ?? expect.unreachable();
+  const record = { ...model, ID: 'gone', Name: 'shop_gone', NodeID: 'removed' as NodeId, Hostname: 'lost-host' };
+  const object = { ...trashed, Internal: { Revision: 0, Item: { Kind: 'volumeRecord', Object: record } } } as const;
+  const changes = [{ kind: 'put', table: 'trashedObject', object }] as const;
+  await api.swarm.manager()?.update(() => ({ preconditions: [], changes }), new AbortController().signal);
+  const send = (fields: object) =>
+    api.send(operator, 'POST', '/ruche/v1/stacks/shop/restore', { RemovedAt: trashed.Spec.RemovedAt, ...fields });
+  const refused = await send({});
+  expect(refused.status).toBe(409);
+  expect(refused.raw).toMatch(/shop_gone from lost-host, because that node has been removed.*--allow-empty-volumes/);
+  expect((await send({ AllowEmptyVolumes: true, DryRun: true })).raw).not.toContain('--allow-empty-volumes');
+});
+
 describe('a volume whose former primary is its standby', () => {
   beforeAll(async () => {
     await addWorker('down-host');
