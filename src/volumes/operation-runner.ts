@@ -38,6 +38,11 @@ export function operationRunner(
     return withProgress(clock, local, progress, work);
   }
 
+  /** A node receives each archive twice, to unpack it and to verify the result, so each reading is half of the progress. */
+  function reportingStaging<T>(id: string, sizeBytes: number, work: (onBytes: (bytes: number) => void) => Promise<T>) {
+    return reporting(id, sizeBytes, (onBytes) => work((bytes) => onBytes(Math.floor(bytes / 2))));
+  }
+
   /** Has a node unpack an archive, and compare the files with a second reading of it. Returns the receipt. */
   async function stageArchive(
     nodeId: NodeId,
@@ -63,9 +68,8 @@ export function operationRunner(
       const { Snapshots } = sourceAs('snapshot', { Spec });
       const { NodeID } = Spec.Target;
       const access = repositoryAccess(manager().view());
-      // The node receives each snapshot twice: to unpack it, and to verify the result.
-      const totalBytes = 2 * Snapshots.reduce((sum, { SizeBytes }) => sum + SizeBytes, 0);
-      return reporting(operationId, totalBytes, async (onBytes) => {
+      const totalBytes = Snapshots.reduce((sum, { SizeBytes }) => sum + SizeBytes, 0);
+      return reportingStaging(operationId, totalBytes, async (onBytes) => {
         const Receipts: string[] = [];
         for (const [at, { Volume: volume }] of Spec.Volumes.entries()) {
           const snapshot = Snapshots[at];
@@ -93,7 +97,7 @@ export function operationRunner(
         if (from === to && volume.IsPooled) return await transport.cloneSnapshot(to, id, staging, signal);
         const sizeBytes = await transport.measureSnapshot(from, id, signal);
         const archive = (inner: AbortSignal) => transport.readSnapshot(from, { id, listsProjectFiles: true }, inner);
-        return await reporting(operationId, 2 * sizeBytes, (onBytes) =>
+        return await reportingStaging(operationId, sizeBytes, (onBytes) =>
           stageArchive(to, staging, sizeBytes, (inner) => counted(archive(inner), onBytes), signal),
         );
       });

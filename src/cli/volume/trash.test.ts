@@ -43,3 +43,10 @@ test.each(['removed', 'replaced', 'superseded'] as const)('a plan does not date 
     'This discards the writes since that data was last in use.',
   ]);
 });
+
+test('a plan that restores the data of another volume says that all current data is discarded', () => {
+  const Volumes = [{ Name: 'staging_rows', Exists: true }];
+  const plan = { Hostname: 'node1', Volumes, Restarted: [], Moved: [], Services: ['db'] } as unknown as RestorePlanInfo;
+  const [, ...consequences] = describeRestorePlan(plan, [trashedCopy('rows', 1, 'removed', 'node2', 5)]);
+  expect(consequences).toEqual(['This discards all current data of volume staging_rows.']);
+});

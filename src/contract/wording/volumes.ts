@@ -100,9 +100,12 @@ export function describeRestorePlan(
     const { Name, Exists } = Volumes[at] ?? {};
     return `${Exists ? 'Replace the data in' : 'Create'} volume ${Name} on ${Hostname} with ${describeSnapshot(snapshot, formatTime)}.`;
   });
-  const replacing = snapshots.filter((_, at) => Volumes[at]?.Exists);
-  if (replacing.length > 0)
-    volumes.push(`This discards the writes since ${describeRestorePoint(replacing, formatTime)}.`);
+  const isOwnData = (at: number) => snapshots[at]?.Volume === Volumes[at]?.Name;
+  const rewinding = snapshots.filter((_, at) => Volumes[at]?.Exists && isOwnData(at));
+  if (rewinding.length > 0)
+    volumes.push(`This discards the writes since ${describeRestorePoint(rewinding, formatTime)}.`);
+  const overwritten = Volumes.flatMap(({ Name, Exists }, at) => (Exists && !isOwnData(at) ? Name : []));
+  if (overwritten.length > 0) volumes.push(`This discards all current data of ${describeVolumes(overwritten)}.`);
   return [...volumes, ...(Restarted.length > 0 ? [`Restart ${formatList(Restarted)}.`] : []), ...consequences];
 }
 
