@@ -29,7 +29,7 @@ import {
 } from '../../../../model/index.ts';
 import type { Transaction, View } from '../../../../store/index.ts';
 import { controlError } from '../../../errors.ts';
-import { staysCompleted } from '../../../replicas/state/index.ts';
+import { hasCheck, staysCompleted } from '../../../replicas/state/index.ts';
 import { isOutdated } from '../../../replicas/tasks/index.ts';
 import { type Warning, warning } from '../../../runtime/write-context.ts';
 import { findOperation } from '../../../volumes/records/index.ts';
@@ -64,7 +64,11 @@ export function failDeployment(view: View, failed: StoredStack, failure: Deploym
   const members = adviseMembers(view, failed);
   const isAboutMembers =
     members !== undefined && (failure.Service === undefined || members.names.includes(failure.Service));
-  const hints = [...(isAboutMembers ? [members.message] : []), ...adviseOnFiles(view, failure)];
+  const hints = [
+    ...(isAboutMembers ? [members.message] : []),
+    ...adviseOnFiles(view, failure),
+    ...adviseOnHealthCheck(view, failure),
+  ];
   const stack = hints.reduce(withNote, failed);
   const { RollbackTo, State, Origin } = latestRecord(stack);
   const { Name } = stack.Spec;
@@ -135,6 +139,16 @@ function hasOnlyRejectedTasks(view: View, service: Service): boolean {
 
 function adviseOnFiles(view: View, { Service: name = '' }: DeploymentFailure): string[] {
   return view.byName('service', name).flatMap(({ Spec }) => describeReadOnlyFiles(Spec) ?? []);
+}
+
+/** A worker that shares the image of a web server inherits a health check that it can never pass. */
+function adviseOnHealthCheck(view: View, { Service: name = '', TaskID = '' }: DeploymentFailure): string[] {
+  const [service] = view.byName('service', name);
+  if (service === undefined || hasCheck(service.Spec)) return [];
+  if (view.get('task', TaskID)?.Status.Reason !== 'health-check-failed') return [];
+  return [
+    `${name} has the health check of its image. If that is for another command, add "healthcheck: {disable: true}".`,
+  ];
 }
 
 /** Only a rotation has something to undo. Its rollback covers the services that it has written. */

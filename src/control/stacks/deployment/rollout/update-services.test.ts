@@ -233,6 +233,16 @@ describe('a failure', () => {
     expect(record.Failure?.Message).toMatch(/^no progress for 20 s: no suitable node/);
   });
 
+  test("of a task that fails its image's health check says how to turn that off", () => {
+    const world = new StackWorld();
+    world.start([service('worker', 'slow:1')], { TimeoutSeconds: 20 });
+    world.run(5);
+    const task = world.assignedTask(world.named('worker').ID);
+    const object = { ...task, Status: { ...task.Status, Reason: 'health-check-failed' as const } };
+    world.apply([{ preconditions: [], changes: [{ kind: 'put', table: 'task', object }] }]);
+    expect(world.finish().Notes).toContainEqual(expect.stringContaining('healthcheck: {disable: true}'));
+  });
+
   test('does not follow from a rollout that is slow but steady', () => {
     const world = new StackWorld();
     world.deploy([service('web', 'web:1', replicas(4))]);
