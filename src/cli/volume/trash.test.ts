@@ -44,7 +44,7 @@ test.each(['removed', 'replaced', 'superseded'] as const)('a plan does not date 
   ]);
 });
 
-test('a plan that restores the data of another volume says that all current data is discarded', () => {
+test('a plan that restores the data of another volume states that all current data is discarded', () => {
   const Volumes = [{ Name: 'staging_rows', Exists: true }];
   const plan = { Hostname: 'node1', Volumes, Restarted: [], Moved: [], Services: ['db'] } as unknown as RestorePlanInfo;
   const [, ...consequences] = describeRestorePlan(plan, [trashedCopy('rows', 1, 'removed', 'node2', 5)]);

@@ -142,9 +142,9 @@ function adviseOnFiles(view: View, { Service: name = '' }: DeploymentFailure): s
 }
 
 /** A worker that shares the image of a web server inherits a health check that it can never pass. */
-function adviseOnHealthCheck(view: View, { Service: name = '', TaskID = '' }: DeploymentFailure): string[] {
+function adviseOnHealthCheck(view: View, { Service: name = '', TaskID }: DeploymentFailure): string[] {
   const [service] = view.byName('service', name);
-  if (service === undefined || hasCheck(service.Spec)) return [];
+  if (service === undefined || TaskID === undefined || hasCheck(service.Spec)) return [];
   if (view.get('task', TaskID)?.Status.Reason !== 'health-check-failed') return [];
   return [
     `${name} has the health check of its image. If that is for another command, add "healthcheck: {disable: true}".`,

@@ -233,7 +233,7 @@ describe('a failure', () => {
     expect(record.Failure?.Message).toMatch(/^no progress for 20 s: no suitable node/);
   });
 
-  test("of a task that fails its image's health check says how to turn that off", () => {
+  test("of a task that fails its image's health check explains how to turn that off", () => {
     const world = new StackWorld();
     world.start([service('worker', 'slow:1')], { TimeoutSeconds: 20 });
     world.run(5);
