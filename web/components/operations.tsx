@@ -5,6 +5,7 @@ import { Link, useLocation } from 'wouter';
 import { useHistoryState } from 'wouter/use-browser-location';
 import { describeFailure } from '../../src/contract/wording/stacks.ts';
 import { COMMAND, commandLine } from '../../src/model/commands/names.ts';
+import { commandOf } from '../../src/model/commands/render.ts';
 import { refresh, send, useApi, v1 } from '../data/api.ts';
 import { count, dateTime, sentence } from '../data/format.ts';
 import { denial } from '../data/session.ts';
@@ -206,12 +207,22 @@ export function BringBackStack({ name }: { name: string }) {
 
 export function RestoreRemovedStack({ name, removedAt: RemovedAt }: { name: string; removedAt: string }) {
   const close = use(CloseContext);
-  const submit = (DryRun: boolean) => send(v1('POST /stacks/{name}/restore', { name, body: { RemovedAt, DryRun } }));
+  const [AllowEmptyVolumes, setAllowEmptyVolumes] = useState(false);
+  const submit = (DryRun: boolean) =>
+    send(v1('POST /stacks/{name}/restore', { name, body: { RemovedAt, AllowEmptyVolumes, DryRun } }));
+  const emptyField = (
+    <Checkbox
+      label="Start it even if a volume is not in the trash"
+      checked={AllowEmptyVolumes}
+      onChange={setAllowEmptyVolumes}
+    />
+  );
   return (
     <PlannedAction
+      overrides={!AllowEmptyVolumes && emptyField}
       verb="Restore"
       name={name}
-      command={commandLine(COMMAND.restore, name, '--from-trash', '--at', RemovedAt)}
+      command={commandOf({ Kind: 'restore-stack', Stack: name, RemovedAt, AllowEmptyVolumes })}
       fetchPlan={() => submit(true)}
       describe={({ Volumes, Revision, Warnings }) => ({
         steps: [
@@ -236,6 +247,8 @@ export function RestoreRemovedStack({ name, removedAt: RemovedAt }: { name: stri
           )}
         </>
       )}
-    />
+    >
+      {AllowEmptyVolumes && emptyField}
+    </PlannedAction>
   );
 }

@@ -291,9 +291,10 @@ describe('the stack pages', { timeout: TEST_TIMEOUT_MS }, () => {
   test('remove a stack with its volumes, and bring it back', async () => {
     const directory = mkdtempSync(join(tmpdir(), 'ruche-notes-'));
     onTestFinished(() => rmSync(directory, { recursive: true }));
-    const app = { image: 'busybox', command: ['sleep', '1000'], stop_signal: 'SIGKILL', volumes: ['data:/data'] };
+    const volumes = ['data:/data', 'unused:/unused'];
+    const app = { image: 'busybox', command: ['sleep', '1000'], stop_signal: 'SIGKILL', volumes };
     const file = join(directory, 'compose.yaml');
-    writeFileSync(file, JSON.stringify({ name: 'notes', services: { app }, volumes: { data: {} } }));
+    writeFileSync(file, JSON.stringify({ name: 'notes', services: { app }, volumes: { data: {}, unused: {} } }));
     const socket = ['--socket', swarm.socketOf('node1')];
     await ruche('deploy', ...socket, '--yes', '--pull', 'never', '-f', file);
     await ruche('exec', ...socket, 'notes_app', 'sh', '-c', 'echo kept > /data/note');
@@ -310,6 +311,8 @@ describe('the stack pages', { timeout: TEST_TIMEOUT_MS }, () => {
 
     await load(admin, `${endpoint}/ui/volumes`);
     await button('Bring back the stack notes', admin).click();
+    await see('does not have volume notes_unused', admin);
+    await admin.getByLabel('Start it even if a volume is not in the trash').click();
     await see('Restore volume notes_data on node1.', admin);
     await admin.locator('dialog [type=submit]').click();
     await link('Follow the restore', admin).click();
