@@ -1,8 +1,10 @@
 import { expect, test } from 'vitest';
-import type { Node } from '../../../../../model/index.ts';
+import { type Node, PROJECT_DIRECTORIES_LABEL } from '../../../../../model/index.ts';
 import { requirementsOf, startObstacles } from './start-requirements.ts';
 
-const volume = (VolumeOptions: object) => ({ Mounts: [{ Type: 'volume', Source: 'a', Target: '/a', VolumeOptions }] });
+const volume = (VolumeOptions: object) => ({
+  Mounts: [{ Type: 'volume', Source: 'data', Target: '/a', VolumeOptions }],
+});
 
 function obstaclesOn(Engine: string, ContainerSpec: object) {
   const spec = { Name: 'web', TaskTemplate: { ContainerSpec } };
@@ -22,4 +24,11 @@ test.each([
 test('the embedded engine accepts a disabled label, and the size of a volume from a plugin', () => {
   const plugin = volume({ DriverConfig: { Name: 'disks', Options: { size: '1g' } } });
   expect(obstaclesOn('embedded', { ...plugin, Privileges: { SELinuxContext: { Disable: true } } })).toEqual([]);
+});
+
+test("the embedded engine accepts a path inside a project's directory", () => {
+  const directories = [{ Volume: 'data', Path: './data', Kind: 'data' }];
+  const Labels = { [PROJECT_DIRECTORIES_LABEL]: JSON.stringify(directories) };
+  const container = { ...volume({ Subpath: 'public' }), Labels, EnabledLabels: [PROJECT_DIRECTORIES_LABEL] };
+  expect(obstaclesOn('embedded', container)).toEqual([]);
 });

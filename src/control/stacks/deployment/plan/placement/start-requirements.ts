@@ -9,6 +9,7 @@ import {
   limits,
   type Node,
   pinnedHostname,
+  projectDirectories,
   type Service,
   type ServiceSpec,
 } from '../../../../../model/index.ts';
@@ -114,7 +115,10 @@ export function requirementsOf(spec: ServiceSpec, stack: readonly ServiceSpec[])
 function dockerOptionsOf({ TaskTemplate }: ServiceSpec): string[] {
   const { Mounts = [], Privileges } = TaskTemplate?.ContainerSpec ?? {};
   const options: string[] = [];
-  for (const { Target, VolumeOptions } of Mounts) {
+  // The agent resolves the paths in a project's directories itself, on any engine.
+  const projectVolumes = new Set(projectDirectories(TaskTemplate).map(({ Volume }) => Volume));
+  for (const { Source = '', Target, VolumeOptions } of Mounts) {
+    if (projectVolumes.has(Source)) continue;
     const { Name: driver, Options } = VolumeOptions?.DriverConfig ?? {};
     const isLocal = !driver || driver === 'local';
     if (VolumeOptions?.Subpath) options.push(`the subpath of the volume at ${Target}`);
