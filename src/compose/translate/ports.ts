@@ -20,7 +20,7 @@ type ComposePort = NonNullable<ComposeService['ports']>[number];
 interface TranslatedPorts {
   /** They are in the order of `docker stack deploy`. */
   readonly ports: PortConfig[];
-  /** The first port of each entry that names no address. A spec does not tell those from the ones on 0.0.0.0. */
+  /** The first port of each entry that names no address. In a spec, those look like the ones on 0.0.0.0. */
   readonly portsWithoutAddress: PortConfig[];
 }
 
