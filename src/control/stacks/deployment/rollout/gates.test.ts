@@ -3,7 +3,7 @@
 import { expect, test } from 'vitest';
 import { ReleaseWorld } from '../../../../../test/support/control/release-world.ts';
 import { routed } from '../../../../../test/support/control/route-world.ts';
-import { service } from '../../../../../test/support/control/stack-world.ts';
+import { job, service } from '../../../../../test/support/control/stack-world.ts';
 
 type Services = Array<ReturnType<typeof service>>;
 
@@ -59,4 +59,16 @@ test.each([2, 3])('%i services that exchange their volumes do not wait for each 
         service(key, 'db:1', { ...withVolume(`shop_${(index + shift) % count}`), ...(index > 0 && afterA) }),
       );
   expect(deploy(ring(0), ring(1)).planned).toEqual([]);
+});
+
+test.each([
+  ['waits until a recognized database is ready', {}, 0],
+  ['does not wait for another server', { 'ruche.database': 'off' }, 1],
+])('a job with a plain dependency %s', (_name, labels, jobs) => {
+  const world = new ReleaseWorld();
+  world.agents.setBehavior('db:1', { readiness: 'pending' });
+  const Labels = { 'ruche.database.server': 'PostgreSQL 18', 'ruche.database.directory': '/data', ...labels };
+  world.start([service('db', 'db:1', { Labels }), job('migrate', 'job:1', { after: { db: 'started' } })]);
+  world.run(20);
+  expect(world.view.byName('service', 'shop_migrate')).toHaveLength(jobs);
 });

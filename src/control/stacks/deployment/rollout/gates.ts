@@ -5,7 +5,10 @@
  */
 import { formatList } from '../../../../base/index.ts';
 import {
+  databaseOf,
+  isJob,
   nextLoader,
+  publishesUnhealthyTasks,
   type RevisionService,
   routeAddresses,
   type Service,
@@ -94,8 +97,18 @@ function dumpLoaded(state: RolloutState, { Name }: ServiceProgress): Wait | unde
 
 /** This gate opens when the conditions of the service's `depends_on` are met. */
 function dependenciesReady(state: RolloutState, { Name }: Pick<ServiceProgress, 'Name'>): Wait | undefined {
-  const unmet = desiredOf(state, Name).DependsOn.filter((dependency) => isAwaited(state, dependency));
+  const { Spec, DependsOn } = desiredOf(state, Name);
+  const dependencies = isJob(Spec) ? DependsOn.map((dependency) => withReadyDatabase(state, dependency)) : DependsOn;
+  const unmet = dependencies.filter((dependency) => isAwaited(state, dependency));
   return waitFor(unmet.map(({ Service }) => Service));
+}
+
+/** Other services restart until their database accepts connections, but a job may have only one attempt. */
+function withReadyDatabase({ desired }: RolloutState, dependency: ServiceDependency): ServiceDependency {
+  const spec = desired.get(dependency.Service)?.Spec ?? {};
+  // The health check of a database that is reachable before it passes may be waiting for this job.
+  const isAwaitable = databaseOf(spec) !== undefined && !publishesUnhealthyTasks(spec);
+  return isAwaitable && dependency.Condition === 'started' ? { ...dependency, Condition: 'healthy' } : dependency;
 }
 
 function isAwaited(state: RolloutState, { Service: name, Condition }: ServiceDependency): boolean {
