@@ -4,11 +4,17 @@
  */
 import { type Instant, plainMessageOf, RucheError } from '../../../../base/index.ts';
 import {
+  advise,
   type DataRollback,
+  databaseMountOf,
+  databaseOf,
   describeVolumes,
+  type Explanation,
+  findDataObstacle,
   isTerminal,
   newId,
   oldCopiesOf,
+  type ServiceSpec,
   type StoredStack,
   type TakenSnapshot,
   undoCommandOf,
@@ -21,7 +27,7 @@ import { isDirty, isLive, slotKeyOf } from '../../../replicas/tasks/index.ts';
 import type { WriteContext } from '../../../runtime/write-context.ts';
 import { holdCreation, holdReduction, holdStatus } from '../../../volumes/holds/index.ts';
 import { findOperation } from '../../../volumes/records/index.ts';
-import { latestRecord, nameOfSpec, servicesOfStack } from '../revisions/lookup.ts';
+import { contentOf, latestRecord, nameOfSpec, servicesOfStack } from '../revisions/lookup.ts';
 import { stopDeployment, withNote } from './fail-deployment.ts';
 import { describeUnusable, observePreReleaseSnapshots } from './pre-release-snapshots.ts';
 import { activeProgress, withDeployment, withPause } from './progress.ts';
@@ -95,20 +101,38 @@ function awaitRestore(stack: StoredStack, { OperationID = '', ...data }: DataRol
   // In the phase `starting`, the data is in place. The rollout decides whether the services work with it.
   if (Phase !== 'starting' && Phase !== 'complete')
     return withPause(stack, problem === undefined ? `restoring ${volumes}` : `restoring ${volumes}: ${problem}`);
-  const noted = withNote(stack, describeRestore(operation, latestRecord(stack).Origin === 'rollback'));
+  const noted = withNote(stack, describeRestore(view, stack, operation));
   return withDeployment(noted, { Data: { ...data, Remaining: data.Remaining.slice(1) } });
 }
 
 /** After an automatic rollback, the replaced data is that of a failed release, so no command leads back to it. */
-function describeRestore(operation: VolumeOperation, isManual: boolean): string {
+function describeRestore(view: View, stack: StoredStack, operation: VolumeOperation): Explanation {
   const copies = oldCopiesOf(operation);
   const kept = copies.filter(({ IsTrashed }) => !IsTrashed).map(({ Name }) => Name);
-  const undo = isManual ? undoCommandOf(operation) : undefined;
+  const undo = latestRecord(stack).Origin === 'rollback' ? undoCommandOf(operation) : undefined;
   const sentences = [`The data of ${describeVolumes(volumesOfOperation(operation))} is back as before the release.`];
   if (kept.length > 0) sentences.push(`The replaced data stays in ${describeVolumes(kept)} until you remove it.`);
   else if (copies.length > 0) sentences.push('The replaced data stays in the trash for seven days.');
-  if (undo !== undefined) sentences.push(`To restore it, run "${undo}", and deploy the version that wrote it again.`);
-  return sentences.join(' ');
+  if (undo === undefined) return sentences.join(' ');
+  const Services = outdatedDatabases(view, stack, volumesOfOperation(operation));
+  const stop = Services.length === 0 ? '' : advise`"${{ Kind: 'stop-services', Services }}", then `;
+  return advise`${sentences.join(' ')} To restore it, run ${stop}"${undo}", and deploy the version that wrote it again.`;
+}
+
+/**
+ * Returns the names of the databases whose image after the rollback cannot open the replaced data of some volumes. A
+ * restore of that data is refused while they run. The live services must still have the specs from before the rollback.
+ */
+function outdatedDatabases(view: View, stack: StoredStack, volumes: readonly string[]): string[] {
+  const live = [...servicesOfStack(view, stack.Spec.Name).values()].map(({ Spec }) => Spec);
+  const earlier = contentOf(view, stack, latestRecord(stack).Number).Services.map(({ Spec }) => Spec);
+  return volumes.flatMap((volume) => {
+    const hasVolume = (spec: ServiceSpec) => databaseMountOf(spec)?.Source === volume;
+    const spec = earlier.find(hasVolume) ?? {};
+    const [server, writer] = [databaseOf(spec), databaseOf(live.find(hasVolume) ?? {})];
+    if (server === undefined || writer === undefined) return [];
+    return findDataObstacle(server, writer) === undefined ? [] : nameOfSpec(spec);
+  });
 }
 
 function fail(stack: StoredStack, Message: string): StoredStack {
