@@ -5,7 +5,7 @@ export const controlError = defineErrors({
   'volume-refused': { kind: 'conflict', message: ({ reason }: { reason: string }) => reason },
   'volume-operation-conflict': {
     kind: 'conflict',
-    message: ({ kind, id, cancellation }: { kind: 'restore' | 'move'; id: string; cancellation: Remedy | undefined }) =>
+    message: ({ kind, id, cancellation }: { kind: string; id: string; cancellation: Remedy | undefined }) =>
       advise`${kind} ${id} is changing the same volume or service; wait for it${orRun(cancellation)}`,
   },
   'node-demote-last-manager': {

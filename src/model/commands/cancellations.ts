@@ -1,12 +1,20 @@
 /** Says whether a cancellation is worth recommending. The planners refuse one after the point of no return. */
 import type { StoredStack } from '../stack/stack.ts';
-import { changesNode, hasOperationEnded, type VolumeOperation } from '../volume/volume-operation.ts';
+import {
+  changesNode,
+  hasOperationEnded,
+  type OperationPhase,
+  type VolumeOperation,
+} from '../volume/volume-operation.ts';
 import type { Remedy } from './remedy.ts';
 
-/** Returns the remedy that cancels a move or a restore, unless that is putting its data in place or has done so. */
+const FINAL_PHASES: readonly OperationPhase[] = ['swapping', 'switching', 'opening', 'reverting', 'starting'];
+
+/** Returns the remedy that cancels a move, a restore or an upgrade, unless that is putting its data in place or has done so. */
 export function cancellationOfOperation(operation: VolumeOperation): Remedy | undefined {
   const { ID: OperationID, Spec, Status } = operation;
-  if (hasOperationEnded(operation) || ['swapping', 'reverting', 'starting'].includes(Status.Phase)) return undefined;
+  if (hasOperationEnded(operation) || FINAL_PHASES.includes(Status.Phase)) return undefined;
+  if (Spec.Source.Kind === 'upgrade') return { Kind: 'cancel-deployment', Stack: Spec.Stack ?? '' };
   return { Kind: changesNode(Spec.Source) ? 'cancel-move' : 'cancel-restore', OperationID };
 }
 

@@ -1,10 +1,10 @@
 /** Finds volume operations, which are moves, restores and imports. */
 import {
   cancellationOfOperation,
-  changesNode,
   isChangingData,
   isDumpPhase,
   locksOf,
+  OPERATION_NOUNS,
   type OperationPhase,
   STACK_LABEL,
   type Task,
@@ -56,9 +56,8 @@ export function findLockHolder(view: View, locks: readonly string[]): VolumeOper
 export function requireUnlocked(view: View, locks: readonly string[]): void {
   const holder = findLockHolder(view, locks);
   if (holder === undefined) return;
-  const kind = changesNode(holder.Spec.Source) ? 'move' : 'restore';
   throw controlError('volume-operation-conflict', {
-    kind,
+    kind: OPERATION_NOUNS[holder.Spec.Source.Kind],
     id: holder.ID,
     cancellation: cancellationOfOperation(holder),
   });

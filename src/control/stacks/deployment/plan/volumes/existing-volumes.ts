@@ -392,7 +392,8 @@ export function checkNoRestore(view: View, stack: string, usesData: boolean): vo
     return Source.Kind === 'dump' || (usesData && HeldSlots.length > 0);
   });
   if (restore === undefined) return;
-  const reason = advise`data is being restored in the stack ${stack}; wait for that${orRun(cancellationOfOperation(restore))}`;
+  const activity = restore.Spec.Source.Kind === 'upgrade' ? 'upgraded' : 'restored';
+  const reason = advise`data is being ${activity} in the stack ${stack}; wait for that${orRun(cancellationOfOperation(restore))}`;
   throw controlError('stack-conflict', { reason });
 }
 
