@@ -386,6 +386,11 @@ export const apiError = defineErrors({
     kind: 'invalid',
     message: ({ obstacle }: { obstacle: string }) => `nothing was changed, because ${obstacle}`,
   },
+  'database-login-rejected': {
+    kind: 'conflict',
+    message: ({ name, variables }: { name: string; variables: string }) =>
+      `${name}: the database rejects a login with the new ${variables}, because its image creates accounts only with new data; keep the earlier value, or first change the account in the database with ALTER USER or CREATE USER, and then repeat this command`,
+  },
   'stack-plan-outdated': {
     kind: 'conflict',
     message: ({ name }: { name: string }) =>

@@ -7,6 +7,8 @@ import type {
   FileComparison,
   FileComparisonRequest,
   FileVersions,
+  LoginAttempt,
+  LoginResult,
   NodeId,
   ProjectEntry,
   ProjectFileSet,
@@ -53,6 +55,8 @@ export interface VolumesPort {
     request: { readonly volume: VolumeReference; readonly subpath: string; readonly paths: readonly string[] },
     signal: AbortSignal,
   ): Promise<ReadonlyArray<{ readonly path: string; readonly server: DatabaseServer }>>;
+  /** Tries a login to the database server in a container. */
+  tryLogin(nodeId: NodeId, containerId: string, attempt: LoginAttempt, signal: AbortSignal): Promise<LoginResult>;
   /** Reports whether a file of a volume has changed since a time of day, in milliseconds since the epoch. */
   hasChangedSince(nodeId: NodeId, volume: VolumeReference, sinceMs: number, signal: AbortSignal): Promise<boolean>;
   /** Returns the highest hard limit that a node allows, for each ulimit that has a known one. */

@@ -704,12 +704,23 @@ export {
   startsDatabaseOf,
 } from './service/database.ts';
 export {
+  type ChangedLogin,
+  changedLogins,
+  describeChangedLogins,
+  type LoginAttempt,
+  type LoginResult,
+  type PayloadReader,
+  payloadReader,
+} from './service/database-logins.ts';
+export {
+  compareReleases,
   type DatabaseName,
   type DatabaseServer,
   findDataObstacle,
   findSkippedRelease,
   formatServer,
   parseServer,
+  releaseOf,
   serverOfFile,
 } from './service/database-server.ts';
 export { findSharedDirectories } from './service/database-sharing.ts';

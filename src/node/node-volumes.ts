@@ -227,6 +227,7 @@ export async function openNodeVolumes(
       ulimitCeilings: (...request) => transport.ulimitCeilings(...request),
       findPaths: (...request) => transport.findPaths(...request),
       findDatabases: (...request) => transport.findDatabases(...request),
+      tryLogin: (...request) => transport.tryLogin(...request),
       hasChangedSince: (...request) => transport.hasChangedSince(...request),
       adoptAnonymous: (...request) => transport.adoptAnonymous(...request),
       forgetVolume: (...request) => transport.forget(...request),

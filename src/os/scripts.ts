@@ -4,6 +4,7 @@ import { readFileSync } from 'node:fs';
 export const SCRIPT_NAMES = [
   'backup-command.sh',
   'copy-if-empty.sh',
+  'database-login.sh',
   'detect-wireguard.sh',
   'enter-jail.sh',
   'find-databases.sh',

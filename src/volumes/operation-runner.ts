@@ -7,6 +7,7 @@ import {
   loadStart,
   operationProgress,
   repositoryAccess,
+  requireLoadableDump,
   requireOpenableData,
   type VolumeOperationIo,
 } from '../control/index.ts';
@@ -119,12 +120,14 @@ export function operationRunner(
       }
     },
     async stageEmpty({ ID: operationId, Spec }, signal) {
-      const { Snapshot } = sourceAs('dump', { Spec });
+      const { Snapshot, ServiceID } = sourceAs('dump', { Spec });
       const access = repositoryAccess(manager().view());
-      // Read the whole dump once first, so that no task is stopped for a dump that cannot be read.
+      const loader = manager().view().get('service', ServiceID);
+      const dump = (inner: AbortSignal) => requireLoadableDump(loader, restic.read(access, Snapshot, inner));
+      // Read the whole dump once first, so that no task is stopped for a dump that cannot be read or loaded.
       await reporting(operationId, Snapshot.SizeBytes, (onBytes) =>
         withStallTimeout(clock, { timeoutMs: STALL_MS, signal }, (inner, onProgress) =>
-          resultOf(counted(counted(restic.read(access, Snapshot, inner), onBytes), onProgress)),
+          resultOf(counted(counted(dump(inner), onBytes), onProgress)),
         ),
       );
       const Receipts = await Array.fromAsync(Spec.Volumes, ({ Volume: volume }) =>

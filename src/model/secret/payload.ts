@@ -29,7 +29,7 @@ export interface Rotation {
 }
 
 /** The fields that stored secrets and configs have in common. */
-interface PayloadObject {
+export interface PayloadObject {
   readonly ID: string;
   readonly Spec: {
     readonly Name?: string;

@@ -34,7 +34,8 @@ run() {
 }
 query() { run "$client" --batch --raw --skip-column-names --execute="$1" </dev/null; }
 query 'do 0' 2>/dev/null || route=--host=127.0.0.1
-version=$(query 'select version()')
+version=$(query 'select version()') ||
+  fail 'if access is denied, give MYSQL_ROOT_PASSWORD or MARIADB_ROOT_PASSWORD the password that root has in the database'
 system="('information_schema', 'mysql', 'performance_schema', 'sys')"
 schemas="from information_schema.schemata where schema_name not in $system and schema_name not like '#%'"
 own="'mariadb.sys', 'mysql.infoschema', 'mysql.session', 'mysql.sys'"

@@ -143,7 +143,7 @@ export async function loadUnflushed(
  * Throws unless the container with exactly this ID is running. An engine also looks up names and prefixes, which could
  * select another container once that of the task is gone.
  */
-async function requireRunning({ engine }: HostEngines, id: string, signal: AbortSignal) {
+export async function requireRunning({ engine }: HostEngines, id: string, signal: AbortSignal) {
   const container = await engine.inspectContainer(id, signal);
   if (container?.Id !== id || !container.State.Running) throw refused("the task's container is not running");
   return container;

@@ -16,6 +16,7 @@ import {
   isHostPath,
   isNetworkStorage,
   isNodeLocal,
+  type LoginAttempt,
   STACK_LABEL,
   taskIdOf,
   VOLUME_CLAIM_LABEL,
@@ -51,6 +52,7 @@ import {
 } from './directories.ts';
 import { dump, load } from './dump.ts';
 import { findDatabases, hasChangedSince } from './inspection.ts';
+import { tryLogin } from './login.ts';
 import { openMarkFiles } from './mark-files.ts';
 import { dataGenerationOf, skipRefusedMark, VolumeMarks } from './marks.ts';
 import { Pauses } from './pauses.ts';
@@ -142,6 +144,8 @@ export class VolumeHost {
         return await probeHostPath(engines, request.path);
       case 'find-databases':
         return await findDatabases(engines, request, signal);
+      case 'try-login':
+        return await tryLogin(engines, request.containerId, (await json(input)) as LoginAttempt, signal);
       case 'find-changes':
         return await hasChangedSince(engines, request, signal);
       case 'adopt':

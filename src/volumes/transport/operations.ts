@@ -156,6 +156,8 @@ export const PROGRESS_UNIT_BYTES = 64 * 1_024;
 
 export type VolumeRequest =
   | ({ readonly operation: 'find-databases' } & DatabaseSearch)
+  /** Its input is a `LoginAttempt` as JSON. */
+  | { readonly operation: 'try-login'; readonly containerId: string }
   | { readonly operation: 'find-changes'; readonly volume: VolumeReference; readonly sinceMs: number }
   | ({ readonly operation: 'adopt' } & AdoptionRequest)
   | { readonly operation: 'probe'; readonly path: string }
@@ -434,6 +436,7 @@ export const resultSchemas = {
   ulimits: Type.Array(Type.Object({ name: text, ceiling: Type.Number({ minimum: 0 }) }), { maxItems: MAX_ULIMITS }),
   adopt: Type.Boolean(),
   'find-databases': Type.Array(Type.Object({ path: text, server: text }), { maxItems: 1_000 }),
+  'try-login': Type.Union([Type.Literal('accepted'), Type.Literal('rejected'), Type.Literal('unknown')]),
   'find-changes': Type.Boolean(),
   'dump-stopped': Type.Integer({ minimum: 0, maximum: Number.MAX_SAFE_INTEGER }),
   'upgrade-rehearse': Type.Object({ receipt: receiptSchema, sizeBytes: sizeSchema }),

@@ -32,6 +32,8 @@ import {
   type FileComparisonRequest,
   type FileVersions,
   findViolation,
+  type LoginAttempt,
+  type LoginResult,
   type Node,
   type NodeId,
   nameOf,
@@ -160,6 +162,11 @@ export class VolumeTransport {
   /** Returns the data directories of databases in a volume or a host path, and the servers that have written them. */
   async findDatabases(nodeId: NodeId, search: DatabaseSearch, signal: AbortSignal) {
     return parseDatabases(await this.#result(nodeId, { operation: 'find-databases', ...search }, signal));
+  }
+
+  /** Tries a login to the database server in a container. */
+  tryLogin(nodeId: NodeId, containerId: string, attempt: LoginAttempt, signal: AbortSignal): Promise<LoginResult> {
+    return this.#result(nodeId, { operation: 'try-login', containerId }, signal, jsonInput(attempt));
   }
 
   /** Reports whether a file of a volume has changed since a time of day, in milliseconds since the epoch. */

@@ -181,13 +181,14 @@ describe('the restore of a dump', { ...requirements, timeout: 400_000 }, () => {
       await restore('latest');
       await expectOwnPasswords(`${stack}-staging`, 'staged');
 
+      await ruche(`scale --yes ${stack}-staging_db=0`);
       await deployWith(`${stack}-staging`, 'live');
       await restore(files?.ID);
       expect(await sql(`${stack}-staging`, server.admin, 'live')).toBe('copied');
     });
 
     test('fails if the database of that stack is missing from the dump', { skip: stack === 'mysql' }, async () => {
-      await deployWith(`${stack}-staging`, 'staged', 'other');
+      await deployWith(`${stack}-staging`, stack === 'mariadb' ? 'live' : 'staged', 'other');
       const restoring = ruche(`volume restore ${stack}_db --snapshot ${saved} --to-stack ${stack}-staging --yes`);
       await expect(restoring).rejects.toThrow(/other, which this stack uses.*as they were before/s);
     });

@@ -37,7 +37,7 @@ describe('the version of the data', {
   let directory: string;
   let oldSnapshot = '';
   let beforeUpgrade = '';
-  const { ruche, tryRuche, runningTask } = commandsOn(() => swarm.socketOf('node1'));
+  const { ruche, tryRuche, runningTask, snapshots } = commandsOn(() => swarm.socketOf('node1'));
   const query = (statement: string) => ruche('exec -n shop_db psql -U postgres -qAtc', [statement]);
   const state = () =>
     query("select current_setting('server_version_num')::int / 10000, string_agg(body, ',') from notes");
@@ -45,18 +45,18 @@ describe('the version of the data', {
   async function deploy(
     { image, mount }: typeof OLD,
     flags: string[] = [],
-    { key = 'db', seed = SEED, snapshots = '24h', others = {} } = {},
+    { key = 'db', seed = SEED, retention = '24h', others = {} } = {},
   ) {
     const db = { image, environment: { POSTGRES_PASSWORD: 'admin' }, volumes: [mount] };
     const job = {
       image: 'postgres:15',
       command: ['psql', '-h', key, '-U', 'postgres', '-c', seed],
       environment: { PGPASSWORD: 'admin' },
-      depends_on: { [key]: { condition: 'service_healthy' } },
+      depends_on: [key],
       deploy: { mode: 'replicated-job', restart_policy: { condition: 'none' } },
     };
     const services = { [key]: withShortMonitor(db), seed: job, ...others };
-    const file = { 'x-ruche': { snapshots }, services, volumes: { data: {}, other: {} } };
+    const file = { 'x-ruche': { snapshots: retention }, services, volumes: { data: {}, other: {} } };
     await writeFile(join(directory, 'compose.yaml'), JSON.stringify(file));
     return await ruche(`deploy --yes --pull never --name shop -f ${directory}/compose.yaml`, flags);
   }
@@ -69,7 +69,7 @@ describe('the version of the data', {
     await writeFile(join(directory, 'password'), 'the password');
     await createFastRepository(join(directory, 'repository'), join(directory, 'password'));
     await ruche(`backup repository set ${directory}/repository --password-file ${directory}/password`);
-    await deploy(OLD, [], { snapshots: 'off' });
+    await deploy(OLD, [], { retention: 'off' });
     await deploy(OLD);
   }, 600_000);
   afterAll(async () => {
@@ -98,6 +98,8 @@ describe('the version of the data', {
     await deploy(NEW, [...upgrade, '--detach']);
     const isCopying = async () => (await ruche('volume history --json')).includes('"upgrading"');
     await waitFor('the data is being copied', isCopying, OPERATION_TIMEOUT_MS);
+    for (const command of ['scale --yes shop_db=0', 'volume restore --yes shop_data --snapshot latest'])
+      await expect(ruche(command)).rejects.toThrow(/upgrade.*wait for .*ruche stack cancel shop/s);
     await ruche('stack cancel shop');
     expect(await state()).toBe('15|seeded');
     await query('drop table slow');
@@ -133,10 +135,33 @@ describe('the version of the data', {
 
   test('lets a stopped service get the earlier data, and then the earlier image', async () => {
     await query("insert into notes values ('later')");
+    await ruche('backup now shop_db --dump');
     await ruche('scale --yes shop_db=0');
     await ruche(`volume restore --yes --snapshot ${oldSnapshot}`);
     await deploy(OLD);
     expect(await state()).toBe('15|seeded');
+  });
+
+  test('is read from a dump before anything stops for it', async () => {
+    const task = await runningTask('shop_db');
+    const dump = (await snapshots('shop_db')).findLast(({ Kind }) => Kind === 'dump');
+    await expect(ruche(`volume restore --yes shop_db --snapshot ${dump?.ID}`)).rejects.toThrow(
+      'runs PostgreSQL 15, which cannot load this dump of PostgreSQL 18',
+    );
+    expect(await runningTask('shop_db')).toEqual(task);
+  });
+
+  test('returns after a rollback with the commands that it prints', async () => {
+    await deploy(NEW, upgrade);
+    await query("insert into notes values ('upgraded')");
+    const [advice = ''] = /To restore it.*/.exec(await ruche('rollback shop --data --yes')) ?? [];
+    for (const [, command] of advice.matchAll(/"ruche ([^"]+)"/g)) await ruche(`${command} --yes`);
+    await deploy(NEW);
+    expect(await state()).toBe('18|seeded,upgraded');
+
+    await ruche('scale --yes shop_db=0');
+    await ruche(`volume restore --yes --snapshot ${oldSnapshot}`);
+    await deploy(OLD);
   });
 
   test('rules out a plain rollback after the switch, so a failed job does not advise one', async () => {

@@ -1,16 +1,19 @@
-import { assert } from '../../../base/index.ts';
+import { assert, type Instant } from '../../../base/index.ts';
 import type { RequestOf, RotationResult } from '../../../contract/index.ts';
-import { isCompletedOneShot, planRotation, type RotationScope } from '../../../control/index.ts';
+import { isCompletedOneShot, planRotation, type RotationScope, type Warning, warning } from '../../../control/index.ts';
 import { isJob, nameOf, type PayloadKind } from '../../../model/index.ts';
+import type { View } from '../../../store/index.ts';
 import { authorOf } from '../../access/author-rules.ts';
 import { authorizeRotation } from '../../access/rotation-rules.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { json } from '../../http/response.ts';
 import { findPayloadVersion } from '../../lookup/objects.ts';
+import { consistentView, requireManager } from '../../manager/manager-access.ts';
 import { checkRotatedCertificate } from '../../manager/route-certificates.ts';
 import { checkRotatedPasswords } from '../../manager/stack-limits.ts';
 import type { ApiPorts } from '../../ports.ts';
 import type { Handlers } from '../handlers.ts';
+import { checkRotatedLogins } from '../stacks/database-logins.ts';
 import { startOperation } from '../stacks/start-operation.ts';
 import { warningFields } from '../warnings.ts';
 
@@ -29,10 +32,13 @@ async function rotate(
 ): Promise<RotationResult> {
   const options = { random: ports.random, author: authorOf(exchange), skipsRollback: SkipsRollback };
   let result: Omit<RotationResult, 'Operation'> | undefined;
-  const Operation = await startOperation(ports, exchange, (view, now) => {
+  const unverified: Warning[] = [];
+  let authorized: RotationScope | undefined;
+  const plan = (view: View, now: Instant) => {
     const member = findPayloadVersion(view, kind, exchange.param('id'));
     const authorize = (scope: RotationScope) => {
       authorizeRotation(view, exchange.identity?.permissions, kind, member, scope);
+      authorized = scope;
       if (kind !== 'secret') return;
       checkRotatedPasswords(view, scope, Data);
       checkRotatedCertificate(view, scope, Data, now);
@@ -53,9 +59,21 @@ async function rotate(
       IsJob: isJob(service.Spec) || isCompletedOneShot(view, service),
       IsMounted: isMounted,
     }));
-    result = { ID: successor.ID, Name: nameOf(kind, successor), Services, ...warningFields(warnings) };
+    result = {
+      ID: successor.ID,
+      Name: nameOf(kind, successor),
+      Services,
+      ...warningFields([...warnings, ...unverified]),
+    };
     return operation;
-  });
+  };
+
+  const view = await consistentView(ports.swarm, exchange.signal);
+  const isNew = typeof plan(view, requireManager(ports.swarm).storeNow()) !== 'number';
+  assert(authorized !== undefined, 'a planned rotation has been authorized');
+  const doubts = isNew ? await checkRotatedLogins(ports, view, authorized, Data, exchange.signal) : [];
+  unverified.push(...doubts.map(({ code, subject, message }) => warning(code, subject, message)));
+  const Operation = await startOperation(ports, exchange, plan);
   assert(result !== undefined, 'a started rotation must have been planned');
   return { ...result, Operation };
 }

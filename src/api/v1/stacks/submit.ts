@@ -27,6 +27,7 @@ import type { ApiPorts } from '../../ports.ts';
 import { checkBaseRevision, untrackedRollbackDeletions } from './checkout.ts';
 import { planDataMoves } from './data-moves.ts';
 import { checkDataRollback } from './data-rollback.ts';
+import { checkPlannedLogins } from './database-logins.ts';
 import { examineDatabases } from './databases.ts';
 import { type FitChecker, fitChecker } from './fit.ts';
 import { describePlan, fingerprintOf, withFindings } from './plan.ts';
@@ -162,6 +163,7 @@ async function submit(
     ...findingsAbout('question', described.Stack, {
       'file-untracked': await untrackedRollbackDeletions(ports, planned, signal),
     }),
+    ...(await checkPlannedLogins(ports, planned, signal)),
     ...(await checkDataRollback(ports, exchange, planned, requireManager(swarm).storeNow())),
   ]);
   if (isDryRun) return skipsFit ? plan : checkFit(plan, planned, signal);

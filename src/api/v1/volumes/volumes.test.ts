@@ -34,6 +34,7 @@ const volumes: VolumesPort = {
   ulimitCeilings: async () => ({}),
   findPaths: async () => [],
   findDatabases: async () => [],
+  tryLogin: async () => 'unknown',
   hasChangedSince: () => expect.unreachable(),
   readManifest: async () => ({ entries: [], layers: [] }),
   adoptAnonymous: async () => false,

@@ -14,6 +14,7 @@ import { isCompletedOneShot } from '../../replicas/state/index.ts';
 import { isDirty, isLive, isPaused, isRolling } from '../../replicas/tasks/index.ts';
 import type { Write, WriteContext } from '../../runtime/write-context.ts';
 import { serviceUpdate } from './service.ts';
+import { refuseChangeDuringUpgrade } from './upgraded-service.ts';
 
 /**
  * Decides the replacement of all tasks of a service. Unlike a forced update, it keeps the pinned image and has no canary:
@@ -23,6 +24,7 @@ import { serviceUpdate } from './service.ts';
  * @throws {RucheError} `restart-impossible`, or as `serviceUpdate` does.
  */
 export function serviceRestart(view: View, service: Service, context: WriteContext, { repeats = false } = {}): Write {
+  refuseChangeDuringUpgrade(view, service);
   const { Spec, Internal } = service;
   const reason = findObstacle(view, service, repeats);
   if (reason !== undefined) throw controlError('restart-impossible', { name: nameOf('service', service), reason });

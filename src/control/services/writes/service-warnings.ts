@@ -2,11 +2,13 @@ import { formatBytes, formatList } from '../../../base/index.ts';
 import {
   advise,
   archivedMounts,
+  changedLogins,
   classifyContainerLabels,
   DUMP_ONLY_LABEL,
   dataMounts,
   dataNameOf,
   declaredAffinityOf,
+  describeChangedLogins,
   describeVolumes,
   desiredReplicas,
   type Explanation,
@@ -22,8 +24,10 @@ import {
   labelsKeepTasks,
   limits,
   mountsWithoutBackup,
+  payloadReader,
   potentialDataMounts,
   recordedMounts,
+  replicatesItself,
   reservations,
   rollbackPolicy,
   type ServiceSpec,
@@ -37,6 +41,7 @@ import {
   volumeAffinityOf,
   writtenDataNames,
 } from '../../../model/index.ts';
+import type { View } from '../../../store/index.ts';
 import { implicitMounts } from '../../volumes/records/index.ts';
 
 /** Returns the warnings that depend only on the spec. */
@@ -114,6 +119,12 @@ export function manualUpdateWarnings(before: ServiceSpec, after: ServiceSpec): r
       `${describeVolumes(common)}: ${split}replicas on one node write to the same files, which can corrupt a database`,
     );
   return warnings;
+}
+
+/** The docker CLI has no plan that could try the new login. */
+export function changedLoginWarnings(view: View, before: ServiceSpec, after: ServiceSpec): readonly string[] {
+  const variables = changedLogins(before, after, payloadReader(view)).flatMap((login) => login.variables);
+  return variables.length === 0 || replicatesItself(after) ? [] : [describeChangedLogins(variables)];
 }
 
 /** These warnings are repeated on every update, because the client may have sent the label in order to use it. */

@@ -71,12 +71,14 @@ import { checkRouteGuards } from './route-guards.ts';
 import { chooseImage, imageWarnings, type KnownImage } from './service-image.ts';
 import { checkPorts, type NetworkLookup, networkPreconditions, withNetworkIds } from './service-networks.ts';
 import {
+  changedLoginWarnings,
   ignoredLabelWarnings,
   keptVolumeWarnings,
   manualUpdateWarnings,
   serviceWarnings,
   updateWarnings,
 } from './service-warnings.ts';
+import { refuseChangeDuringUpgrade } from './upgraded-service.ts';
 import { userNamespaceWarnings, withUserNamespace } from './user-namespace.ts';
 
 export interface ServiceRequest extends KnownImage {
@@ -161,6 +163,7 @@ export function serviceCreation(view: View, request: ServiceRequest, context: Wr
 export function serviceUpdate(view: View, service: Service, request: ServiceRequest, context: WriteContext): Write {
   if (service.Internal.Run !== undefined) throw controlError('run-immutable', { name: service.Spec.Name ?? '' });
   if (request.spec.Name !== service.Spec.Name) throw controlError('service-rename');
+  if (!request.isAccepted) refuseChangeDuringUpgrade(view, service);
   const validated = request.isAccepted ? request.spec : acceptServiceSpec(request.spec, context.apiMinor);
   if (serviceModeKind(validated) !== serviceModeKind(service.Spec)) throw controlError('service-mode-change');
   const accepted = request.isAccepted
@@ -184,7 +187,9 @@ export function serviceUpdate(view: View, service: Service, request: ServiceRequ
     image: imageWarnings(nameOf('service', service), spec, image, request),
     autoscaled: scaling?.warnings ?? [],
     'volume-kept': [...keptVolumeWarnings(accepted, spec), ...keptProtectionWarnings(accepted, spec)],
-    'data-at-risk': request.isAccepted ? [] : manualUpdateWarnings(service.Spec, spec),
+    'data-at-risk': request.isAccepted
+      ? []
+      : [...manualUpdateWarnings(service.Spec, spec), ...changedLoginWarnings(view, service.Spec, spec)],
     'update-waits': request.isAccepted ? [] : disconnectionWarnings(view, service, spec),
     'volume-nodes-kept': spec === resolved ? [] : [SITES_KEPT_WARNING],
   });
@@ -232,6 +237,7 @@ function checkStableSpec(view: View, stable: ServiceSpec, canary: ServiceSpec): 
  * @throws {RucheError} If there is no previous spec, one of its ports is taken, or an object that it references is gone.
  */
 export function serviceRollback(view: View, service: Service, now: Instant, findNetwork?: NetworkLookup): Write {
+  refuseChangeDuringUpgrade(view, service);
   const previous = specToRestore(view, service);
   if (previous === undefined) throw controlError('service-no-previous-spec', { id: service.ID });
   const spec = resolveSpec(view, previous, service.ID, { isRollback: true, ...(findNetwork && { findNetwork }) });

@@ -317,7 +317,7 @@ function adviseUpgrade(subject: Subject): Explanation {
 
 function adviseReturn({ proposed: { origin, stack, copyOf } }: Subject): Explanation {
   if (origin !== 'rollback')
-    return `keep the image that has written it, or load a dump into a volume with another name`;
+    return 'keep the image that has written it, or use a volume with another name, and load a dump into it manually';
   const rollback = {
     Kind: 'roll-back-stack',
     Stack: stack,

@@ -1,0 +1,119 @@
+/** Keeps the users and the passwords in the variables of a database equal to those that its server accepts. */
+import { formatList, withTimeout } from '../../../base/index.ts';
+import {
+  type DeploymentPlan,
+  type Finding,
+  finding,
+  isKnownReady,
+  type RotationScope,
+} from '../../../control/index.ts';
+import {
+  type ChangedLogin,
+  changedLogins,
+  databaseOf,
+  describeChangedLogins,
+  type LoginResult,
+  nameOf,
+  type PayloadReader,
+  payloadReader,
+  replicatesItself,
+  type Service,
+  type ServiceSpec,
+} from '../../../model/index.ts';
+import type { View } from '../../../store/index.ts';
+import { apiError } from '../../errors.ts';
+import type { ApiPorts } from '../../ports.ts';
+import { requireVolumes } from '../../volumes-port.ts';
+
+const NODE_TIMEOUT_MS = 30_000;
+
+/** A service with data, and the spec that it is about to get. */
+interface LoginChange {
+  readonly live: Service;
+  readonly next: ServiceSpec;
+  readonly logins: readonly ChangedLogin[];
+}
+
+/**
+ * Tries the new logins of an authorized plan, and returns a question for each one that cannot be tried. A rollback must
+ * not depend on the server, so it only gets the questions.
+ *
+ * @throws {RucheError} `database-login-rejected`
+ */
+export async function checkPlannedLogins(
+  ports: ApiPorts,
+  { view, proposed, submission }: DeploymentPlan,
+  signal: AbortSignal,
+): Promise<Finding[]> {
+  // The restored data has the passwords of its own revision.
+  if (proposed.restores !== undefined) return [];
+  const changes = submission.changes.flatMap(({ live, desired }) => {
+    if (live === undefined || desired === undefined || replicatesItself(desired.Spec)) return [];
+    return { live, next: desired.Spec, logins: changedLogins(live.Spec, desired.Spec, payloadReader(proposed.view)) };
+  });
+  const unverified = proposed.origin === 'deploy' ? await verify(ports, view, changes, signal) : changes;
+  return unverified.flatMap(describeUnverified);
+}
+
+/**
+ * Like `checkPlannedLogins`, for an authorized rotation.
+ *
+ * @throws {RucheError} `database-login-rejected`
+ */
+export async function checkRotatedLogins(
+  ports: ApiPorts,
+  view: View,
+  { services, replaced }: RotationScope,
+  Data: string,
+  signal: AbortSignal,
+): Promise<Finding[]> {
+  const read = payloadReader(view);
+  const readRotated: PayloadReader = (file) => {
+    const payload = read(file);
+    return payload && replaced.some(({ ID }) => ID === file.id) ? { ...payload, Data } : payload;
+  };
+  const changes = services
+    .filter(({ Spec }) => !replicatesItself(Spec))
+    .map((live) => ({ live, next: live.Spec, logins: changedLogins(live.Spec, live.Spec, read, readRotated) }));
+  return (await verify(ports, view, changes, signal)).flatMap(describeUnverified);
+}
+
+/** Returns the changes with only those logins for which the server has no verdict. */
+function verify(ports: ApiPorts, view: View, changes: readonly LoginChange[], signal: AbortSignal) {
+  return Array.fromAsync(changes, async (change): Promise<LoginChange> => {
+    const unverified: ChangedLogin[] = [];
+    for (const changed of change.logins) {
+      const result = await tryLogin(ports, view, change, changed, signal);
+      if (result === 'unknown') unverified.push(changed);
+      if (result !== 'rejected') continue;
+      const variables = formatList(changed.variables);
+      throw apiError('database-login-rejected', { name: nameOf('service', change.live), variables });
+    }
+    return { ...change, logins: unverified };
+  });
+}
+
+async function tryLogin(
+  ports: ApiPorts,
+  view: View,
+  { live, next }: LoginChange,
+  { login }: ChangedLogin,
+  signal: AbortSignal,
+): Promise<LoginResult> {
+  const database = databaseOf(live.Spec) ?? databaseOf(next);
+  const task = [...view.tasksOfService(live.ID)].find((each) => isKnownReady(view, each));
+  const [nodeId, containerId] = [task?.NodeID, task?.Status.ContainerStatus?.ContainerID];
+  if (login === undefined || database === undefined || nodeId === undefined || !containerId) return 'unknown';
+  const attempt = { ...login, server: database.name, directory: database.directory };
+  const deadline = { timeoutMs: NODE_TIMEOUT_MS, what: `trying a login to ${nameOf('service', live)}`, signal };
+  return await withTimeout(ports.clock, deadline, (inner) =>
+    requireVolumes(ports).tryLogin(nodeId, containerId, attempt, inner),
+  );
+}
+
+function describeUnverified({ live, logins }: LoginChange): Finding[] {
+  if (logins.length === 0) return [];
+  const name = nameOf('service', live);
+  const effect = describeChangedLogins(logins.flatMap(({ variables }) => variables));
+  return [finding('question', 'data-at-risk', name, `${name}: ${effect}`)];
+}

@@ -1,0 +1,83 @@
+// The password of a real server changes in its variables, although the server already has data.
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { commandsOn, requiresRestic } from '../../support/backups.ts';
+import { importOfficialMariadb, importOfficialPostgres } from '../../support/database-images.ts';
+import { LabSwarm } from '../../support/lab-swarm.ts';
+import { requiresMariadb } from '../../support/mariadb.ts';
+import { requiresPostgres } from '../../support/postgres.ts';
+import { createFastRepository } from '../../support/restic-repository.ts';
+import { withShortMonitor } from '../../support/short-waits.ts';
+
+describe('a changed password', { ...requiresRestic, ...requiresPostgres, ...requiresMariadb, timeout: 300_000 }, () => {
+  let swarm: LabSwarm;
+  let directory: string;
+  const socket = () => swarm.socketOf('node1');
+  const { ruche, runningTask } = commandsOn(socket);
+
+  beforeAll(async () => {
+    directory = await mkdtemp(join(tmpdir(), 'ruche-logins-'));
+    await writeFile(join(directory, 'key'), 'of the repository');
+    swarm = await LabSwarm.up('dblogins', { managers: 1, workers: 0, heartbeat: 'long' });
+    await createFastRepository(join(directory, 'repository'), join(directory, 'key'));
+    await ruche(`backup repository set ${directory}/repository --password-file ${directory}/key`);
+  }, 300_000);
+  afterAll(async () => {
+    await swarm?.down();
+    await rm(directory, { recursive: true, force: true });
+  });
+
+  test.each([
+    {
+      stack: 'postgres',
+      image: 'postgres:15',
+      importImage: (path: string) => importOfficialPostgres(path, 15),
+      volume: 'data:/var/lib/postgresql/data',
+      variable: 'POSTGRES_PASSWORD',
+      alter: `psql -U postgres -c "alter user postgres password '$1'"`,
+    },
+    {
+      stack: 'mariadb',
+      image: 'mariadb:10',
+      importImage: importOfficialMariadb,
+      volume: 'data:/var/lib/mysql',
+      variable: 'MYSQL_ROOT_PASSWORD',
+      alter: `MYSQL_PWD=$0 mariadb -uroot -e "alter user root@localhost identified by '$1'"`,
+    },
+  ])('is refused until $image has it', async ({ stack, image, importImage, volume, variable, alter }) => {
+    const service = `${stack}_db`;
+    async function deploy(environment: object): Promise<string> {
+      const db = { image, environment: { MYSQL_DATABASE: 'shop', ...environment }, volumes: [volume], secrets: ['pw'] };
+      const file = { services: { db: withShortMonitor(db) }, volumes: { data: {} }, secrets: { pw: { file: './pw' } } };
+      await writeFile(join(directory, 'compose.yaml'), JSON.stringify(file));
+      return await ruche(`deploy --yes --pull never --name ${stack} -f ${directory}/compose.yaml`);
+    }
+    const fromFile = { [`${variable}_FILE`]: '/run/secrets/pw' };
+    const rotate = () => ruche(`secret rotate ${stack}_pw ${directory}/pw`);
+    const refusal = `rejects a login with the new ${variable}`;
+
+    await importImage(socket());
+    await writeFile(join(directory, 'pw'), 'second $one\n');
+    await deploy({ [variable]: 'first' });
+    const task = await runningTask(service);
+    await expect(deploy({ [variable]: 'other' })).rejects.toThrow(refusal);
+    await expect(deploy(fromFile)).rejects.toThrow(refusal);
+    if (stack === 'postgres')
+      await expect(deploy({ [variable]: 'first', POSTGRES_USER: 'app' })).rejects.toThrow('new POSTGRES_USER');
+    expect(await runningTask(service)).toEqual(task);
+
+    await ruche(`exec -n ${service} sh -c`, [alter, 'first', 'second $one']);
+    expect(await deploy(fromFile)).not.toContain('only when it creates the data');
+
+    await writeFile(join(directory, 'pw'), 'third\n');
+    await expect(rotate()).rejects.toThrow(refusal);
+    await ruche(`exec -n ${service} sh -c`, [alter, 'second $one', 'third']);
+    await rotate();
+    await ruche(`backup now ${service} --dump`);
+
+    await ruche(`scale --yes ${service}=0`);
+    await expect(deploy({ [variable]: 'unchecked' })).resolves.toContain('only when it creates the data');
+  });
+});
