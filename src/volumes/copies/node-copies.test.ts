@@ -259,6 +259,38 @@ describe('a removal', () => {
     expect(await node.marks.check({ ...expected, State: 'marked' }, never)).toEqual({ generation: 1 });
   });
 
+  async function withEmptyVolume(): Promise<FakeNode> {
+    const node = await FakeNode.marked();
+    node.volumes.set('data', { fingerprint: 'first', content: '' });
+    return node;
+  }
+
+  test('keeps the empty volume of a record, so that a restore finds it', async () => {
+    const node = await withEmptyVolume();
+    await node.copies.removeVolume('data', true, never);
+    node.restart();
+    await node.review(500);
+    const trashed = { volume: 'data', recordId: 'record', generation: 1, reason: 'removed' };
+    expect(await node.copies.listTrashedVolumes(never)).toMatchObject([trashed]);
+  });
+
+  test.each(['was created again', 'has lost its pool'])('does not keep an empty volume that %s', async (cause) => {
+    const node = await withEmptyVolume();
+    const { inspect } = node.storage;
+    if (cause === 'was created again') node.volumes.set('data', { fingerprint: 'second', content: '' });
+    else node.storage.inspect = (...call) => inspect(...call).then((found) => found && { ...found, isLost: true });
+    await node.copies.removeVolume('data', true, never);
+    expect([await node.list(), node.volumes.size]).toEqual([[], 0]);
+  });
+
+  test.each([0, 1, 2, 3, 4, 5, 6])('has an empty volume once if the power fails after %i writes', async (writes) => {
+    const node = await withEmptyVolume();
+    node.writesLeft = writes;
+    await expect(node.copies.removeVolume('data', false, never)).rejects.toThrow('power');
+    node.restart();
+    expect(await node.list()).toEqual(node.volumes.has('data') ? [] : ['volume1 in the trash']);
+  });
+
   test.each([0, 1, 2, 3, 4, 5, 6])('loses nothing if the power fails after %i writes', async (writes) => {
     const node = await FakeNode.marked();
     node.writesLeft = writes;

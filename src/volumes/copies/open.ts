@@ -51,13 +51,11 @@ function volumeStorage(engines: HostEngines): VolumeStorage {
       const stack = found.labels?.[STACK_LABEL];
       const directory = await volumes.mountPoint(name, signal);
       const subvolume = await subvolumeOf(directory);
+      if (subvolume === undefined) await requireAccess(name, directory);
+      if ((await identityOf(directory)) !== undefined) return { stack, subvolume, hasData: await hasData(directory) };
       // The data in a pool that is not mounted cannot be read, but its link can be moved.
-      if (subvolume !== undefined) {
-        const isUnmounted = (await identityOf(directory)) === undefined && !(await isLost(pool, directory));
-        return { stack, subvolume, hasData: isUnmounted || (await hasData(directory)) };
-      }
-      await requireAccess(name, directory);
-      return { stack, subvolume, hasData: await hasData(directory) };
+      const isUnmounted = subvolume !== undefined && !(await isLost(pool, directory));
+      return { stack, subvolume, hasData: isUnmounted, isLost: !isUnmounted };
     },
     async requireUnused(name) {
       const containers = (await volumes.containersOf(name)).map(({ Id }) => Id);

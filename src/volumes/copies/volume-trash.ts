@@ -23,6 +23,8 @@ export interface FoundVolume {
   /** The path of its subvolume, if it is in the btrfs pool. */
   readonly subvolume: string | undefined;
   readonly hasData: boolean;
+  /** Set if it has no data because its directory or its pool is gone. */
+  readonly isLost?: boolean;
 }
 
 /** The I/O of `VolumeTrash`. A write is durable when it resolves. */
@@ -100,16 +102,21 @@ export class VolumeTrash {
    * Moves the data of a volume to the trash, and removes the volume. After a crash at any point, the data is in one of
    * the two volumes, and has a mark that keeps a prune from deleting it.
    *
+   * The current volume of a record goes there even if it is empty. A restore could otherwise not tell it from one whose
+   * data is lost, and its directory would lose its owner and its mode.
+   *
    * @param expected If it is set, only a volume that still has this mark is removed.
    * @returns False if there is no such plain local volume.
    */
   add(name: string, entry: NewEntry, signal: AbortSignal, expected?: VolumeMark): Promise<boolean> {
     return this.#lock.run(async () => {
-      if (expected !== undefined && !equalCanonical(await this.#marks.markOf(name, signal), expected)) return false;
+      const mark = await this.#marks.markOf(name, signal);
+      if (expected !== undefined && !equalCanonical(mark, expected)) return false;
       const found = await this.#storage.inspect(name, signal);
       if (found === undefined) return false;
       await this.#storage.requireUnused(name);
-      if (found.hasData) await this.#moveToTrash(name, found, entry);
+      const isCurrent = mark !== undefined && !mark.IsSuperseded && dataGenerationOf(mark) !== undefined;
+      if (found.hasData || (isCurrent && !found.isLost)) await this.#moveToTrash(name, found, entry);
       else await disposeOf('empty', () => this.#storage.deleteVolume(name));
       return true;
     }, signal);
@@ -215,6 +222,7 @@ export class VolumeTrash {
         Volume: name,
         At: at,
         IsPending: true,
+        ...(!found.hasData && { IsEmpty: true }),
         ...details,
         ...(isAnonymous && { IsAnonymous: true }),
         ...(found.stack !== undefined && { Stack: found.stack }),
@@ -233,14 +241,15 @@ export class VolumeTrash {
 
     // The volume is empty between the next two steps, so no task may accept it as the data of its record.
     await this.#marks.protect(name, never);
+    let hasMoved = false;
     try {
       await this.#storage.moveData(name, Name);
+      hasMoved = true;
       await disposeOf('empty', () => this.#storage.deleteVolume(name));
     } catch (error) {
       // The removal has failed, for example because a container was created with the volume in the meantime. Find out
       // where the data is.
-      const hasMoved = (await this.#storage.inspect(Name, never))?.hasData === true;
-      if (hasMoved) await this.#storage.moveData(Name, name);
+      if (hasMoved || (await this.#storage.inspect(Name, never))?.hasData) await this.#storage.moveData(Name, name);
       await this.#marks.set(name, original);
       throw error;
     } finally {
@@ -252,8 +261,11 @@ export class VolumeTrash {
   }
 
   async #conclude(mark: TrashedVolume): Promise<void> {
-    const { IsPending: _pending, ...Trash } = mark.Trash;
-    if ((await this.#storage.inspect(mark.Name, never))?.hasData) return await this.#write({ ...mark, Trash });
+    const { IsPending: _pending, IsEmpty, ...Trash } = mark.Trash;
+    const kept = await this.#storage.inspect(mark.Name, never);
+    // An empty volume has arrived if the original is gone.
+    const hasArrived = kept?.hasData || (kept && IsEmpty && !(await this.#storage.inspect(Trash.Volume, never)));
+    if (hasArrived) return await this.#write({ ...mark, Trash });
     await disposeOf('empty', () => this.#storage.deleteVolume(mark.Name));
     await this.#forget(mark);
   }

@@ -43,6 +43,7 @@ const trashEntry = object<TrashEntry>({
   IsReplaced: flag,
   HeldBy: Optional(text),
   IsPending: flag,
+  IsEmpty: flag,
 });
 
 export const markFormat = new StoredFormat<VolumeMark>({

@@ -68,6 +68,8 @@ export interface TrashEntry {
   readonly HeldBy?: string;
   /** The entry is written before the data is moved. While this is set, the data may not have arrived yet. */
   readonly IsPending?: true;
+  /** The volume is empty, so no files will show that it has arrived. It is set only while the entry is pending. */
+  readonly IsEmpty?: true;
 }
 
 /**

@@ -278,7 +278,7 @@ function emptyStartError(view: View, { name, removedAt }: TrashedStack, lost: re
 
 function describeAbsence(view: View, record: VolumeRecord): string {
   const hasLostNode = view.get('node', record.NodeID) === undefined;
-  const cause = hasLostNode ? 'that node has been removed' : 'it was empty or has been deleted';
+  const cause = hasLostNode ? 'that node has been removed' : 'it has been deleted or lost';
   return `the trash does not have volume ${record.Name} from ${hostnameOfData(view, record)}, because ${cause}`;
 }
 
