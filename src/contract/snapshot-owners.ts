@@ -41,12 +41,14 @@ export function backupsOf(name: string | undefined, all: Snapshots, records: Rec
   if (name === undefined) return all;
   const replicated = recordsOf(name, records).filter(({ IsReplicated }) => IsReplicated);
   const replicating = replicated.flatMap(usersOf);
-  return all.filter(({ Kind, Volume, Service = '', VolumeIDs = [] }) => {
+  return all.filter(({ Kind, Volume, Service = '', SharedWith = [], VolumeIDs = [] }) => {
     if (Kind === 'dump' && replicating.includes(Service)) return true;
-    // A service that still shares the volume has snapshots of its own.
+    const owners = [Service, ...SharedWith];
+    // The backup of a service that still uses the volume does not pass to the others, which have their own.
     const isInherited = (record: VolumeRecordInfo) =>
-      usersOf(record).includes(name) && !usersOf(record).includes(Service);
+      usersOf(record).includes(name) && owners.some((owner) => !usersOf(record).includes(owner));
     const saved = records.filter(({ ID }) => VolumeIDs.includes(ID));
-    return Volume === name || Service === name || saved.some((record) => record.Name === name || isInherited(record));
+    if (Volume === name || owners.includes(name)) return true;
+    return saved.some((record) => record.Name === name || isInherited(record));
   });
 }

@@ -198,6 +198,7 @@ const snapshotsSchema = Type.Array(
       Stack: Type.Optional(Type.String()),
       Service: Type.Optional(Type.String()),
       ServiceID: Type.Optional(Type.String()),
+      SharedWith: Type.Optional(Type.Array(text('The name of another service whose backup the archive belongs to.'))),
       Slot: Type.Optional(Type.Integer()),
       Volume: Type.Optional(Type.String()),
       VolumeIDs: Type.Optional(Type.Array(text('The ID of a volume whose data it has.'))),

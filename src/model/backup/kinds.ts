@@ -179,6 +179,8 @@ export interface BackupSnapshot {
   readonly Service?: string;
   /** It differs for a service that was removed and created again, whose volumes may be new and empty. */
   readonly ServiceID?: string;
+  /** For files, the other services of the same backup that write to the volume. The archive is theirs too. */
+  readonly SharedWith?: readonly string[];
   /** It is 0 for a global service. */
   readonly Slot?: number;
   readonly Volume?: string;

@@ -109,6 +109,14 @@ interface Part extends BackupTarget {
   readonly records: readonly VolumeRecord[];
 }
 
+/** A volume to save once, although several replicas may write to it. */
+interface Archive {
+  readonly volume: VolumeReference;
+  /** The first of the users. The snapshot gets its tags. */
+  readonly part: Part;
+  readonly users: readonly Part[];
+}
+
 /** Opens the content of a snapshot. */
 type Source = (signal: AbortSignal) => AsyncIterable<Uint8Array>;
 /** Opens the archive of a volume. Its result is the start of a path that it lacks. */
@@ -445,10 +453,9 @@ export class BackupRunner implements BackupIo, MaintenanceIo {
   ): Promise<void> {
     const { clock, transport, manager } = this.#options;
     const view = manager().view();
-    const pooled = parts.flatMap(({ volumes }) => volumes.filter(isPooled));
-    const plain = parts.flatMap((part) =>
-      part.volumes.filter((volume) => !isPooled(volume)).map((volume) => ({ part, volume })),
-    );
+    const archives = archivesOf(parts);
+    const pooled = archives.map(({ volume }) => volume).filter(isPooled);
+    const plain = archives.filter(({ volume }) => !isPooled(volume));
     using held = new DisposableStack();
     const takeAndHold = async (signal: AbortSignal) => {
       const taken = await takeSnapshots(this.#options, view, { nodeId, volumes: pooled, reason: 'automatic' }, signal);
@@ -472,7 +479,7 @@ export class BackupRunner implements BackupIo, MaintenanceIo {
           for (const entry of plain) {
             const { part, volume } = entry;
             async function* source(inner: AbortSignal) {
-              const snapshot = { hasUntracked: part.untracked?.includes(volume.Name) === true };
+              const snapshot = { hasUntracked: entry.users.some(({ untracked }) => untracked?.includes(volume.Name)) };
               const omittedPath = yield* transport.read(nodeId, volume, inner, { snapshot, omitsLongPaths: true });
               // The task need not wait while restic uploads the rest.
               if (entry === plain.at(-1)) {
@@ -482,7 +489,8 @@ export class BackupRunner implements BackupIo, MaintenanceIo {
               return omittedPath;
             }
             const run = { ...part.run, onBytes, signal };
-            run.snapshots.push(await this.#saveFiles({ ...part, run }, volume.Name, source));
+            const saved = await this.#saveFiles({ ...entry, part: { ...part, run } }, source);
+            for (const user of entry.users) user.run.snapshots.push(saved);
           }
           return taken;
         },
@@ -490,20 +498,23 @@ export class BackupRunner implements BackupIo, MaintenanceIo {
 
     const local = plain.length === 0 ? await takeAndHold(common.signal) : await takeAndSavePlain();
     if (plain.length === 0 && !common.hasDump && (await this.#reuseUnchanged(parts, local, common))) return;
-    for (const part of parts)
-      await collectingErrors([part], async () => {
-        for (const { id, volume } of snapshotsOf(part, local)) {
-          const request = { id, listsProjectFiles: true, omitsLongPaths: true };
-          const source: ArchiveSource = (signal) => transport.readSnapshot(nodeId, request, signal);
-          part.run.snapshots.push({ ...(await this.#saveFiles(part, volume, source)), LocalID: id });
-        }
+    for (const archive of archives) {
+      const id = local.find(({ volume }) => volume === archive.volume.Name)?.id;
+      if (id === undefined || !isPooled(archive.volume)) continue;
+      await collectingErrors(archive.users, async () => {
+        const request = { id, listsProjectFiles: true, omitsLongPaths: true };
+        const saved = await this.#saveFiles(archive, (signal) => transport.readSnapshot(nodeId, request, signal));
+        for (const { run } of archive.users) run.snapshots.push({ ...saved, LocalID: id });
       });
+    }
   }
 
-  async #saveFiles(part: Part, Volume: string, source: ArchiveSource): Promise<SavedSnapshot> {
+  async #saveFiles({ volume, part, users }: Archive, source: ArchiveSource): Promise<SavedSnapshot> {
+    const Volume = volume.Name;
     const records = part.records.filter(({ Name }) => Name === Volume);
     const Hostnames = records.flatMap((record) => record.Hostnames ?? []);
-    const origin = { ...originOf(part, records), Hostnames, Kind: 'files', Volume } as const;
+    const SharedWith = users.slice(1).map(({ service }) => nameOf('service', service));
+    const origin = { ...originOf(part, records), Hostnames, Kind: 'files', Volume, SharedWith } as const;
     let OmittedPath: string | undefined;
     const saved = await this.#save(part.run, origin, [Volume], async function* (signal) {
       OmittedPath = yield* source(signal);
@@ -594,6 +605,16 @@ async function collectingErrors(parts: ReadonlyArray<Pick<Part, 'run'>>, work: (
       run.errors.push(messageOf(error));
     }
   }
+}
+
+function archivesOf(parts: readonly Part[]): Archive[] {
+  const archives = new Map<string, Archive>();
+  for (const part of parts)
+    for (const volume of part.volumes) {
+      const archive = archives.get(volume.Name) ?? { volume, part, users: [] };
+      archives.set(volume.Name, { ...archive, users: [...archive.users, part] });
+    }
+  return [...archives.values()];
 }
 
 function snapshotsOf({ volumes }: Part, local: readonly ReportedSnapshot[]): ReportedSnapshot[] {

@@ -17,7 +17,7 @@ const PERIODS: Record<Exclude<keyof Retention, 'Last'>, (time: Date) => number> 
 };
 
 /** Tags that change between the snapshots of the same data, and therefore do not start a new series. */
-const VARYING_TAGS = ['replicas=', 'needed-images=', 'network-volumes=', FOLLOWS_FILES_TAG];
+const VARYING_TAGS = ['replicas=', 'needed-images=', 'network-volumes=', 'shared-with=', FOLLOWS_FILES_TAG];
 
 export interface RetentionOptions {
   /** The snapshots of other clusters never expire. */

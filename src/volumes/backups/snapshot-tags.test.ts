@@ -75,3 +75,11 @@ test('all dumps of a replica have the same tags, so that restic can expire them'
   const tagsAt = (time: string) => backupOptions({ ...origin, Time: time }).filter((each) => each.startsWith('--tag='));
   expect(tagsAt('2027-02-02T00:00:00.000Z')).toEqual(tagsAt(Time));
 });
+
+test('a dump follows the archive of a shared volume, which has the tags of another service', () => {
+  const files = withTags([...VALID, 'service=app', 'service-id=1', tagOf('shared-with', 'db,worker')]);
+  const dump = { ...withTags(['kind=dump', 'cluster=c', 'service=db', 'service-id=2']), ID: 'dump' };
+  const later = { ...dump, Time: '2027-01-01T00:00:09.000Z' };
+  expect(files.SharedWith).toEqual(['db', 'worker']);
+  expect(orderSnapshots([files, later], new Set(['dump']))).toEqual([{ ...later, FilesTime: Time }, files]);
+});

@@ -71,6 +71,7 @@ export function backupOptions(origin: SnapshotOrigin): string[] {
     stack: Stack,
     service: Service,
     'service-id': ServiceID,
+    'shared-with': origin.SharedWith?.join(',') || undefined,
     slot: Slot,
     volume: Volume,
     'volume-ids': origin.VolumeIDs?.join('.') || undefined,
@@ -136,6 +137,7 @@ export function parseSnapshot(snapshot: ResticSnapshot, SizeBytes: number): Back
   const Problem = findProblem(sanitizeLine(`snapshot ${snapshot.id.slice(0, 8)} of ${Path}`), Kind, tags);
   const [Stack, Service, slot, Volume] = ['stack', 'service', 'slot', 'volume'].map((name) => tags.get(name));
   const ServiceID = tags.get('service-id');
+  const SharedWith = tags.get('shared-with')?.split(',');
   const VolumeIDs = tags.get('volume-ids')?.split('.');
   const NetworkVolumes = tags.get('network-volumes')?.split(',');
   const Hostnames = parseReplicaHostnames(tags.get('replicas') ?? '');
@@ -151,6 +153,7 @@ export function parseSnapshot(snapshot: ResticSnapshot, SizeBytes: number): Back
     ...(Stack && { Stack }),
     ...(Service && { Service }),
     ...(ServiceID && { ServiceID }),
+    ...(SharedWith && { SharedWith }),
     ...(slot && Number.isSafeInteger(Number(slot)) && { Slot: Number(slot) }),
     ...(Volume && { Volume }),
     ...(VolumeIDs?.every((id) => /^[0-9a-z]{25}$/.test(id)) && { VolumeIDs }),
@@ -177,10 +180,15 @@ export function orderSnapshots(
 ): BackupSnapshot[] {
   const asSaved = snapshots.toSorted((a, b) => a.Time.localeCompare(b.Time) || filesLast(b, a));
   const lastOfReplica = new Map<string, BackupSnapshot>();
+  /** The last archive that each service on each node has shared, and that another service has saved. */
+  const lastShared = new Map<string, BackupSnapshot>();
   const paired = asSaved.map((snapshot) => {
     const replica = `${snapshot.ServiceID}/${snapshot.Slot}/${snapshot.NodeID}`;
-    const previous = lastOfReplica.get(replica);
+    const own = lastOfReplica.get(replica);
+    const shared = lastShared.get(`${snapshot.Service}/${snapshot.NodeID}`);
+    const previous = shared !== undefined && shared.Time >= (own?.Time ?? '') ? shared : own;
     lastOfReplica.set(replica, snapshot);
+    for (const service of snapshot.SharedWith ?? []) lastShared.set(`${service}/${snapshot.NodeID}`, snapshot);
     if (!followerIds.has(snapshot.ID) || previous?.Kind !== 'files') return snapshot;
     const isRecent = Date.parse(snapshot.Time) - Date.parse(previous.Time) <= MAX_BACKUP_MS;
     return isRecent ? { ...snapshot, FilesTime: previous.Time } : snapshot;

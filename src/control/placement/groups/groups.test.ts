@@ -406,6 +406,19 @@ describe('the backups of a group', () => {
     for (const id of [first, second]) expect(backupGroupOf(world.view, world.service(id))).toHaveLength(size);
   });
 
+  test.each([
+    ['@daily', ['app', 'db']],
+    ['@hourly', ['app']],
+  ])('include a service without snapshots that shares a volume, if the schedule %s is the same', (schedule, keys) => {
+    const daily = { 'ruche.backup.schedule': '@daily' };
+    const world = new GroupWorld({
+      db: stateful('db', daily, 'shared:/shared'),
+      app: stateful('app', { 'ruche.backup.schedule': schedule }, 'shared:/shared'),
+      other: stateful('other', { ...daily, [WITH]: 'db' }),
+    });
+    expect(keysOf(backupGroupOf(world.view, world.named('app')))).toEqual(keys);
+  });
+
   const [MONDAY, TUESDAY, WEDNESDAY] = ['2030-01-07T00:00:00Z', '2030-01-08T00:00:00Z', '2030-01-09T00:00:00Z'];
 
   test('are restored in one operation, which also brings back a member that has moved away', () => {

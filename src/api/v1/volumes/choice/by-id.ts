@@ -47,9 +47,11 @@ export function findDumpBeside(
   [files]: readonly BackupSnapshot[],
   all: readonly BackupSnapshot[],
 ): BackupSnapshot | undefined {
-  return all.find(
-    ({ Kind, Time, FilesTime = Time, ServiceID, Slot }) =>
-      Kind === 'dump' && FilesTime === files?.Time && ServiceID === files.ServiceID && Slot === files.Slot,
+  if (files === undefined) return undefined;
+  const dumps = all.filter(({ Kind, Time, FilesTime = Time }) => Kind === 'dump' && FilesTime === files.Time);
+  return (
+    dumps.find(({ ServiceID, Slot }) => ServiceID === files.ServiceID && Slot === files.Slot) ??
+    dumps.find(({ Service = '', NodeID }) => files.SharedWith?.includes(Service) && NodeID === files.NodeID)
   );
 }
 
@@ -82,7 +84,11 @@ export function selectSnapshots(
   // After the loss of a node or the removal of a service, the newest snapshot is often that of an empty replacement.
   const seriesOf = ({ NodeID, ServiceID, Slot }: BackupSnapshot) => `${NodeID}/${ServiceID}/${Slot}`;
   const ofBackup = snapshots.filter(({ Time, Kind }) => Time === newest.Time && Kind === newest.Kind);
-  const ofReplica = ofBackup.filter((snapshot) => seriesOf(snapshot) === seriesOf(newest));
+  // The archive of a shared volume has the tags of only one of its services.
+  const own = ofBackup.findLast(({ SharedWith }) => SharedWith === undefined) ?? newest;
+  const ofReplica = ofBackup.filter((snapshot) =>
+    snapshot.SharedWith === undefined ? seriesOf(snapshot) === seriesOf(own) : snapshot.NodeID === own.NodeID,
+  );
   const ids = new Set(ofReplica.flatMap(({ VolumeIDs = [] }) => VolumeIDs));
   // A snapshot without IDs is continued by the volumes that the same replica has had since then.
   const hasSameData = (older: BackupSnapshot) =>

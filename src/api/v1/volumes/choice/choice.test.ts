@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import type { VolumeRecordInfo } from '../../../../contract/index.ts';
+import { backupsOf, type VolumeRecordInfo } from '../../../../contract/index.ts';
 import type { BackupSnapshot } from '../../../../model/index.ts';
-import { selectSnapshots as select } from './by-id.ts';
+import { findDumpBeside, selectSnapshots as select } from './by-id.ts';
 import { selectLocalAt } from './by-time.ts';
 
 function selectSnapshots(
@@ -61,6 +61,26 @@ test('"latest" takes the files of a volume whose service also has a dump of seve
   const dump = { ...common, Kind: 'dump', Path: '/db.1.dump', VolumeIDs: ['data', 'uploads'] } as const;
   const files = { ...snapshot('f', '1', 'uploads'), VolumeIDs: ['uploads'] };
   expect(selectSnapshots([dump, files], 'latest', 'uploads')).toEqual([files]);
+});
+
+test('the one archive of a shared volume belongs to the backup of each service, also after a rename', () => {
+  const of = (Service: string, Volume: string, Time = '1') => ({
+    ...snapshot(`${Volume}${Time}`, Time, Volume),
+    ...{ Service, ServiceID: Service, VolumeIDs: [Volume] },
+  });
+  const shared = (Time: string) => ({ ...of('app', 'uploads', Time), SharedWith: ['db'] });
+  const latest = (all: BackupSnapshot[], name: string) => {
+    const users = { uploads: ['app.1', `${name}.1`], data: [`${name}.1`], cache: ['app.1'] };
+    const records = Object.entries(users).map(([ID, Replicas]) => ({ ID, Name: ID, Replicas }) as VolumeRecordInfo);
+    return selectSnapshots(backupsOf(name, all, records), 'latest', name).map(({ ID }) => ID);
+  };
+  const saved = [of('app', 'cache'), shared('1'), of('db', 'data')];
+  for (const all of [saved, saved.toReversed()])
+    for (const name of ['db', 'renamed']) expect(latest(all, name).sort()).toEqual(['data1', 'uploads1']);
+  // The backup of the other service alone does not count.
+  expect(latest([...saved, of('app', 'uploads', '2')], 'db')).toEqual(['uploads1', 'data1']);
+  const dump = { ...of('db', 'dump'), Kind: 'dump' } as const;
+  expect(findDumpBeside([shared('1')], [...saved, dump])).toBe(dump);
 });
 
 test('"latest" does not trust a snapshot that is dated in the future', () => {
