@@ -16,6 +16,7 @@ import { PLAN_STEPS, type PlanStep } from './steps.ts';
 import { enforceRefusals, notesOfChecks, repeatedNotes } from './submission/findings.ts';
 import { decideSubmission, type Submission } from './submission/submit.ts';
 import { describeFailoverGaps } from './volumes/failover-gaps.ts';
+import { formerNameWarnings } from './volumes/former-name.ts';
 import { describeLostProtections } from './volumes/protection.ts';
 import { secondWriterFindings } from './volumes/second-writers.ts';
 
@@ -52,11 +53,12 @@ export function planDeployment(
   enforceRefusals(secondWriters);
   const notes = [...findings, ...notesOfChecks(submission.checks)];
   const repeated = repeatedNotes(view.get('stack', stackId(proposed.stack)), notes);
+  const renames = request.kind === 'deploy' ? formerNameWarnings(proposed, inputs.caller.permissions) : [];
   return {
     view,
     proposed,
     submission,
-    findings: [...findings, ...secondWriters, ...dataQuestions(proposed, submission)],
+    findings: [...findings, ...renames, ...secondWriters, ...dataQuestions(proposed, submission)],
     repeatedNotes: repeated,
   };
 }
