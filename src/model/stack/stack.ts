@@ -68,6 +68,8 @@ export interface RevisionRecord {
   /** A rollback and an adopted revision have that of the revision that they derive from. */
   readonly Source?: RevisionSource;
   readonly CreatedAt: Timestamp;
+  /** When its first task could start. The data may be this revision's from then on, although its deployment has not ended. */
+  readonly RunsSince?: Timestamp;
   readonly EndedAt?: Timestamp;
   readonly State: DeploymentState;
   /** The revision that a manual rollback copied. */

@@ -2,6 +2,7 @@ import { execFileSync } from 'node:child_process';
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { ComposeWorld } from '../../../../test/support/control/compose-world.ts';
+import { job, service } from '../../../../test/support/control/stack-world.ts';
 import {
   type CloneResult,
   cloneId,
@@ -15,6 +16,7 @@ import {
 import { backupWarnings } from '../../../status/backups.ts';
 import { drillProblems } from '../../../status/clones.ts';
 import type { JobOutcome } from '../../runtime/leader-job.ts';
+import { timeOfDay } from '../../runtime/write-context.ts';
 import { putIfUnchanged } from '../../runtime/writes.ts';
 import { admitPreview } from '../../stacks/deployment/index.ts';
 import { findOperation } from '../../volumes/records/index.ts';
@@ -22,7 +24,7 @@ import { drillStateOf } from './drill-schedule.ts';
 import { cloneAdmissionJob, parseCheckOutput, wrapCheck } from './jobs.ts';
 import { cloneCreation } from './records.ts';
 import { Sealer } from './seal.ts';
-import { nameInRelease, nameOfService, revisionAt, runningRelease, withDependencies } from './selection.ts';
+import { nameInRelease, nameOfService, releaseAt, revisionAt, runningRelease, withDependencies } from './selection.ts';
 import { isSameFailure } from './verdict.ts';
 
 const CLONE = 'shop--clone-0a1b2c';
@@ -125,6 +127,26 @@ test('data runs with the last revision that had ended by its time, and not with 
     }),
   );
   expect([1, 2, 5, 7, 8].map((minute) => revisionAt({ History }, at(minute)))).toEqual([undefined, 1, 1, 1, 3]);
+});
+
+test('data from the middle of a release runs with that release, once a task of it could start', () => {
+  const world = new ComposeWorld();
+  const release = (tag: number) => [
+    job('migrate', `job:${tag}`),
+    service('web', `web:${tag}`, { after: { migrate: 'completed' } }),
+  ];
+  const imageAt = (time: string) =>
+    releaseAt(world.view, 'shop', time).release.content.Services.at(-1)?.Spec.TaskTemplate?.ContainerSpec?.Image;
+  world.deploy(release(1));
+  world.run(1);
+  world.start(release(2));
+  const submitted = timeOfDay(world.view, world.now);
+  world.run(2);
+  const migrating = timeOfDay(world.view, world.now);
+  expect([world.images.web, imageAt(submitted), imageAt(migrating)]).toEqual(['web:1', 'web:1', 'web:2']);
+  expect(world.finish().State).toBe('succeeded');
+  expect([imageAt(submitted), imageAt(migrating)]).toEqual(['web:1', 'web:2']);
+  expect(releaseAt(world.view, 'shop', migrating).notes).toEqual([expect.stringContaining('from the middle')]);
 });
 
 test('two jobs fail in the same way only if they have one exit code, and logs that differ only in numbers', () => {

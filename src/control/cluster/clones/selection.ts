@@ -3,6 +3,7 @@ import { formatList } from '../../../base/index.ts';
 import {
   type BackupSnapshot,
   describeVolumes,
+  END_OF_TIME,
   isJob,
   type RevisionRecord,
   type RevisionService,
@@ -40,6 +41,11 @@ export function releaseAt(view: View, name: string, time: string): { release: Re
       release,
       notes: [`The revision of that time is no longer kept, so the data runs with revision ${number}.`],
     };
+  const unfinished = stack.History.find((record) => isInMiddleOf(record, time));
+  if (unfinished !== undefined) {
+    const note = `The data is from the middle of the deployment of revision ${unfinished.Number}, which may have changed only a part of it. It runs with revision ${number}.`;
+    return { release, notes: [note] };
+  }
   return { release, notes: isRunning ? [] : [`The data runs with revision ${number}, as it did then.`] };
 }
 
@@ -56,10 +62,19 @@ export function nameInRelease({ content }: Release, name: string, live: ServiceS
 
 const hasRun = ({ Origin, State }: RevisionRecord) => Origin !== 'removal' && ['succeeded', 'failed'].includes(State);
 
-/** A deployment counts from its end, because it takes its first snapshots before it changes anything. */
+function isInMiddleOf({ RunsSince, EndedAt = END_OF_TIME }: RevisionRecord, time: string): boolean {
+  return RunsSince !== undefined && Date.parse(RunsSince) < Date.parse(time) && Date.parse(time) < Date.parse(EndedAt);
+}
+
+/**
+ * A deployment counts from the start of its first task, because an older version may be unable to read what that has
+ * written. One that was rolled back never counts, because its tasks may not work at all.
+ */
 export function revisionAt({ History }: Pick<StoredStack, 'History'>, time: string): number | undefined {
   const hasEnded = ({ CreatedAt, EndedAt = CreatedAt }: RevisionRecord) => Date.parse(EndedAt) <= Date.parse(time);
-  return History.findLast((record) => hasRun(record) && hasEnded(record))?.Number;
+  const counts = (record: RevisionRecord) =>
+    isInMiddleOf(record, time) ? hasRun(record) || record.State === 'deploying' : hasRun(record) && hasEnded(record);
+  return History.findLast(counts)?.Number;
 }
 
 /** Reports whether a service is a job, or is known to be a one-shot service. */

@@ -19,6 +19,7 @@ import { awaitUpgrade, startUpgrade, type UpgradeCreation } from './data-upgrade
 import { endOperation } from './end-operation.ts';
 import { failDeployment } from './fail-deployment.ts';
 import { awaitsFailureLog, requestFailureLog } from './failure-log.ts';
+import { withFirstStart } from './first-start.ts';
 import { observePreReleaseSnapshots } from './pre-release-snapshots.ts';
 import { withPause } from './progress.ts';
 import { awaitedSnapshot } from './release-snapshots.ts';
@@ -73,7 +74,7 @@ export function stackLoop(creations: VolumeCreations): Loop {
       rejection === undefined
         ? advance(view, current, batch, context, creations)
         : { next: failDeployment(view, current, { Message: rejection }, context.now) };
-    const next = advanced && requestFailureLog(view, advanced, context.now);
+    const next = advanced && requestFailureLog(view, withFirstStart(view, advanced, context.now), context.now);
     const isUnchanged = batch.isEmpty && equalCanonical(next, stored);
     const isIdle = isUnchanged && stored.Deployment.Phase === 'ended';
     return {
