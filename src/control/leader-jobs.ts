@@ -1,5 +1,5 @@
 import type { AncestryProof, NodeId } from '../model/index.ts';
-import { type CloneIo, cloneAdmissionJob, drillCheckJob } from './cluster/clones/index.ts';
+import { type CloneIo, cloneAdmissionJob, drillCheckJob, rehearsalCheckJob } from './cluster/clones/index.ts';
 import { credentialRefreshJob } from './cluster/image-catalog/index.ts';
 import type { RunCredentialHelper } from './cluster/image-catalog/registry-logins.ts';
 import type { ReadFindings } from './cluster/notifications/check-job.ts';
@@ -145,6 +145,7 @@ function volumeJobs(
     volumeRemovalJob(stackVolumes),
     cloneAdmissionJob(clones, readUsage),
     drillCheckJob(clones),
+    rehearsalCheckJob(io.examineNode),
   ];
   return jobs.map((job) => ({ ...job, perform: (input, signal) => ready.then(() => job.perform(input, signal)) }));
 }

@@ -950,6 +950,7 @@ export {
 export {
   CLONE_LEASE_MS,
   type Clone,
+  type CloneComparison,
   type CloneOutcome,
   type ClonePayload,
   type ClonePlan,
@@ -1029,6 +1030,7 @@ export {
 export {
   BRIEF_LISTENER_WAIT_MS,
   COMPARE_LABEL,
+  type EntryPoint,
   type EntryPointBaseline,
   MAX_COMPARED_PORTS,
   MAX_REMEMBERED_OUTCOMES,

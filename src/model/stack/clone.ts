@@ -8,6 +8,7 @@ import type { Kind } from '../kind.ts';
 import type { InternalMeta, Meta } from '../meta.ts';
 import type { NetworkSpec } from '../network/network.ts';
 import type { PayloadKind } from '../secret/payload.ts';
+import type { EntryPoint, Regression, ReleaseBaseline } from './release-checks.ts';
 import type { RevisionService } from './revision.ts';
 
 /** How long a clone outlives the last renewal by its client, in milliseconds. */
@@ -20,7 +21,7 @@ export type ClonePurpose = (typeof clonePurposes)[number];
 
 /**
  * A `requested` clone has no nodes yet. It then goes through `preparing` and `deploying` for each stage. After a stage,
- * a drill is `checking`, and the clone of an exec is `open`.
+ * a drill is `checking`, and so is a rehearsal with entry points. The clone of an exec is `open`.
  */
 const activeStates = ['requested', 'preparing', 'deploying', 'checking', 'open'] as const;
 /**
@@ -47,6 +48,8 @@ export interface CloneService extends RevisionService {
   readonly Origin: string;
   /** Set if it must run to its end, as a job or a one-shot service. */
   readonly IsJob?: true;
+  /** The routes and published ports of the original, if a rehearsal checks them. */
+  readonly EntryPoints?: readonly EntryPoint[];
 }
 
 /** One deployment of a clone's stack. */
@@ -81,6 +84,16 @@ export interface CloneResult {
   readonly Output: readonly string[];
 }
 
+/** The state of a rehearsal's requests to its entry points. */
+export interface CloneComparison {
+  /** When the requests of the current stage began. */
+  readonly StartedAt: Instant;
+  /** The findings of the last round. They may still go away. */
+  readonly Regressions: readonly Regression[];
+  /** How the running release has responded, by the name of the service in the clone. It is empty until the first stage has ended. */
+  readonly Baselines: Readonly<Record<string, ReleaseBaseline>>;
+}
+
 export interface CloneStatus {
   readonly State: CloneState;
   /** The index of the stage that is being prepared, or that was deployed last. */
@@ -111,6 +124,8 @@ export interface Clone extends Meta {
     readonly User?: string;
     /** How long a stage may make no progress, in milliseconds. */
     readonly TimeoutMs?: number;
+    /** An HTTP status that does not fail a rehearsal, because the user has declared it as intended. */
+    readonly AcceptedStatus?: number;
   };
   readonly Status: CloneStatus;
   readonly Internal: InternalMeta & {
@@ -122,6 +137,7 @@ export interface Clone extends Meta {
     readonly Plan?: ClonePlan;
     /** The node of each service, by its name in the clone. The scheduler places the members of a replicated database. */
     readonly Nodes?: Readonly<Record<string, NodeId>>;
+    readonly Comparison?: CloneComparison;
   };
 }
 

@@ -6,6 +6,7 @@
 import type { Instant } from '../../base/index.ts';
 import type { ServiceId, TaskId } from '../ids.ts';
 import type { RouteRequest } from '../ingress/route-request.ts';
+import type { HttpRoute } from '../ingress/routes.ts';
 import type { SiteResponse } from './responses.ts';
 
 /** The service label that turns the comparison off. */
@@ -33,6 +34,20 @@ export interface ReleaseCheck {
   readonly AcceptedStatus?: number;
   /** The service has changed again, so a task that has not passed yet never becomes ready. It is about to be replaced. */
   readonly IsSuperseded?: true;
+}
+
+/** A route, or a published TCP port. */
+export interface EntryPoint {
+  /** Identifies the entry point within its service. It is the name of the route, or a colon and the container's port. */
+  readonly name: string;
+  /** Identify it within the stack, as in `shop.example.com/api` and `port 8080`. The first one is for messages. */
+  readonly addresses: readonly string[];
+  /** The port of the container. */
+  readonly port: number;
+  /** It is absent for a published port. */
+  readonly route?: HttpRoute;
+  /** The request that shows whether it works. It is absent if none may be sent. */
+  readonly request: RouteRequest | undefined;
 }
 
 /** What worked at the address of a route or a published port, whichever service had that address then. */

@@ -26,7 +26,7 @@ export async function prepareRehearsal(
   ports: ApiPorts,
   exchange: Exchange,
   planned: DeploymentPlan,
-  { Rehearse, TimeoutSeconds }: StackRequest,
+  { Rehearse, TimeoutSeconds, AcceptedStatus }: StackRequest,
 ): Promise<Pick<CloneRequest, 'spec' | 'planned' | 'obstacle'> | undefined> {
   const rehearsal = findRehearsal(planned, Rehearse !== 'risky');
   if (rehearsal === undefined) return undefined;
@@ -36,6 +36,7 @@ export async function prepareRehearsal(
     ...names,
     Purpose: 'rehearsal',
     ...(TimeoutSeconds && { TimeoutMs: TimeoutSeconds * 1_000 }),
+    ...(AcceptedStatus && { AcceptedStatus }),
   } as const;
   const [upgrade] = planned.submission.upgrades ?? [];
   if (upgrade !== undefined) return { spec, obstacle: `a clone cannot upgrade the data of ${upgrade.Service}` };

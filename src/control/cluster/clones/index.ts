@@ -3,6 +3,7 @@
  * a backup. Start with `loop.ts`. See docs/design/clones.md.
  */
 export { DRILL_LABEL, drillScheduleLoop, drillStateOf } from './drill-schedule.ts';
+export { rehearsalCheckJob } from './entry-point-job.ts';
 export { cloneImpossible } from './errors.ts';
 export { type CloneIo, cloneAdmissionJob, drillCheckJob } from './jobs.ts';
 export { cloneLoop } from './loop.ts';

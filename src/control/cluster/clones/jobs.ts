@@ -44,11 +44,12 @@ interface Command {
 
 /** The parts of a leader job that handles each clone in one state. */
 interface CloneStep<Input, Result> extends Pick<LeaderJob<Input, Result>, 'name' | 'timeoutMs' | 'perform'> {
-  input(view: View, clone: Clone): Input;
+  /** Returns `undefined` for a clone that another job handles. */
+  input(view: View, clone: Clone): Input | undefined;
   record(view: View, clone: Clone, outcome: JobOutcome<Result>, now: Instant): Transaction | undefined;
 }
 
-function cloneJob<Input, Result>(state: CloneState, step: CloneStep<Input, Result>): LeaderJob<Input, Result> {
+export function cloneJob<Input, Result>(state: CloneState, step: CloneStep<Input, Result>): LeaderJob<Input, Result> {
   const find = (view: View, id: string) => {
     const clone = view.get('clone', id);
     return clone?.Status.State === state ? clone : undefined;
@@ -126,7 +127,7 @@ export function drillCheckJob(io: CloneIo): LeaderJob {
   return cloneJob<Check[], CloneResult[]>('checking', {
     name: 'drill-checks',
     timeoutMs: 60 * MINUTE_MS,
-    input: checksOf,
+    input: (view, clone) => (clone.Spec.Purpose === 'drill' ? checksOf(view, clone) : undefined),
     perform: (checks, signal) => Array.fromAsync(checks, (check) => runCheck(io, check, signal)),
     record(_view, stored, outcome, now) {
       if (outcome.kind === 'failed')

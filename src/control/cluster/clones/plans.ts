@@ -1,7 +1,9 @@
 /** Decides the stages of a clone for an exec and for a rehearsal. `drill-plan.ts` has those of a drill. */
+import { formatList } from '../../../base/index.ts';
 import {
   type BackupSnapshot,
   type ClonePlan,
+  type CloneService,
   type CloneStage,
   databaseOf,
   type Explanation,
@@ -15,7 +17,7 @@ import {
   type ServiceSpec,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
-import type { DeploymentPlan } from '../../stacks/deployment/index.ts';
+import { type DeploymentPlan, entryPointsOf, isCompared, routesOfSpecs } from '../../stacks/deployment/index.ts';
 import { cloneImpossible } from './errors.ts';
 import { dataVolumesOf, type Release, Sealer } from './seal.ts';
 import { checkData, nameOfService, runningRelease, runsToEnd, withDependencies } from './selection.ts';
@@ -166,10 +168,15 @@ function endsInRelease({ view, content }: Release, service: RevisionService): bo
 export function planRehearsal(view: View, names: CloneNames, rehearsal: Rehearsal, data: CloneData): PlannedClone {
   const { running, proposed, tested, before, after } = rehearsal;
   const sealer = new Sealer(view, names.Name, names.Stack);
-  const seal = (release: Release, service: RevisionService) => {
+  const underTest = after.filter((service) => tested.has(nameOfService(service)));
+  const compared = new Set(underTest.filter(({ Spec }) => isCompared(Spec)).map(nameOfService));
+  const seal = (release: Release, service: RevisionService): CloneService => {
     const isUnderTest = release === proposed && tested.has(nameOfService(service));
     const sealed = sealer.seal(release, service, isUnderTest);
-    return endsInRelease(running, service) ? { ...sealed, IsJob: true as const } : sealed;
+    if (endsInRelease(running, service)) return { ...sealed, IsJob: true };
+    const neighbors = routesOfSpecs(release.content.Services.map(({ Spec }) => Spec));
+    const EntryPoints = compared.has(nameOfService(service)) ? entryPointsOf(service.Spec, neighbors) : [];
+    return EntryPoints.length > 0 ? { ...sealed, EntryPoints } : sealed;
   };
   const servers = withDependencies(before, new Set(before.map(nameOfService)), (each) => runsToEnd(view, each));
   const Stages: CloneStage[] = [
@@ -181,5 +188,8 @@ export function planRehearsal(view: View, names: CloneNames, rehearsal: Rehearsa
   const notes = checkData([...before, ...after], data.snapshots, (spec, { name }) => {
     if (!isDisposable(spec) && hasRecord(view, name)) throw cloneImpossible(describeGap(view, names, spec, name, data));
   });
+  const untested = [...tested.difference(new Set(underTest.map(nameOfService)))];
+  if (untested.length > 0)
+    notes.push(`The release also changes ${formatList(untested)}, which the rehearsal neither runs nor checks.`);
   return { plan: { Stages, ...sealer.objects }, notes };
 }

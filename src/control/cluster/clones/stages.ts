@@ -38,6 +38,12 @@ export function stageOf(clone: Clone): CloneStage {
   return stage;
 }
 
+/** Returns the new versions of the services whose entry points a rehearsal checks. */
+export function comparedServices(clone: Clone): CloneService[] {
+  const release = planOf(clone).Stages.find(({ Kind }) => Kind === 'release');
+  return release?.Services.filter(({ EntryPoints }) => EntryPoints !== undefined) ?? [];
+}
+
 /**
  * Returns the next write toward the current stage: the creation of one network, secret or config, or else the submission.
  * The secrets together may be too large for one Raft entry.
@@ -74,7 +80,8 @@ function withData(view: View, { Kind, OriginID, Spec }: ClonePayload) {
   return { ...Spec, Data: payloadOf(source).Data };
 }
 
-function onItsNode({ Internal }: Clone, { Origin: _origin, IsJob: _isJob, ...service }: CloneService): RevisionService {
+function onItsNode({ Internal }: Clone, sealed: CloneService): RevisionService {
+  const { Origin: _origin, IsJob: _isJob, EntryPoints: _entryPoints, ...service } = sealed;
   const nodeId = Internal.Nodes?.[nameOfService(service)];
   if (nodeId === undefined) return service;
   const { TaskTemplate = {} } = service.Spec;

@@ -12,7 +12,7 @@ import { assessService, awaitsFailureLog, latestRecord, meetsCondition } from '.
 import { cloneEnd, statusUpdate, withStatus } from './records.ts';
 import { dataVolumesOf } from './seal.ts';
 import { nameOfService } from './selection.ts';
-import { planOf, stageOf } from './stages.ts';
+import { comparedServices, planOf, stageOf } from './stages.ts';
 
 const IDS = /\w{25,}/g;
 const NUMBERS = /\d+/g;
@@ -30,9 +30,16 @@ export function concludeStage(view: View, clone: Clone, stack: StoredStack, now:
   if (clone.Spec.Purpose === 'drill') return statusUpdate(clone, { State: 'checking' });
 
   const { Kind } = stageOf(clone);
-  if (Kind === 'data') return nextStage(clone);
   if (Kind === 'control') return cloneEnd(clone, 'failed', describeFailure(failureOfRelease(clone)), now);
-  return cloneEnd(withResults(clone, completedJobs(view, clone, stack)), 'passed', undefined, now);
+  const deployed = withResults(clone, completedJobs(view, clone, stack));
+  if (comparedServices(clone).length > 0) return startComparison(deployed, now);
+  return Kind === 'data' ? nextStage(deployed) : cloneEnd(deployed, 'passed', undefined, now);
+}
+
+/** `rehearsalCheckJob` continues from here. */
+function startComparison(clone: Clone, now: Instant): Transaction {
+  const Comparison = { StartedAt: now, Regressions: [], Baselines: clone.Internal.Comparison?.Baselines ?? {} };
+  return statusUpdate({ ...clone, Internal: { ...clone.Internal, Comparison } }, { State: 'checking' });
 }
 
 export function nextStage(clone: Clone): Transaction {

@@ -2,6 +2,7 @@
 import {
   COMPARE_LABEL,
   checkedDatabaseOf,
+  type EntryPoint,
   type EntryPointBaseline,
   equalCanonical,
   hasFeatureLevel,
@@ -24,7 +25,7 @@ import {
 import type { View } from '../../../../store/index.ts';
 import type { ServiceChange } from '../revisions/compare.ts';
 import { servicesOfStack, stackOfSpec } from '../revisions/lookup.ts';
-import { type EntryPoint, entryPointsOf, routesOfSpecs } from './entry-points.ts';
+import { entryPointsOf, routesOfSpecs } from './entry-points.ts';
 import {
   type EntryPointExamination,
   type ExaminationPlan,

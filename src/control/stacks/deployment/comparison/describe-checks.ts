@@ -6,10 +6,10 @@ import {
   probesOf,
   type ReleaseBaseline,
   type ServiceSpec,
+type EntryPoint,
 } from '../../../../model/index.ts';
 import type { ServiceChange } from '../revisions/compare.ts';
 import { hasResponded, hasWorked } from './baseline.ts';
-import type { EntryPoint } from './entry-points.ts';
 
 export interface ComparedChange {
   readonly change: ServiceChange;

@@ -1,11 +1,11 @@
 /** Lists the entry points of a service, which are the addresses at which clients outside the cluster reach it. */
 import {
+  type EntryPoint,
   type HttpRoute,
   httpRoutes,
   isJob,
   MAX_COMPARED_PORTS,
   probesOf,
-  type RouteRequest,
   routeRequestOf,
   type ServiceSpec,
   usesHostNetwork,
@@ -16,20 +16,6 @@ import {
  * databases and mail servers log one as an attack, and may block its sender.
  */
 const HTTP_PORTS: ReadonlySet<number> = new Set([80, 3000, 4000, 5000, 8000, 8080, 8081, 8888]);
-
-/** A route, or a published TCP port. */
-export interface EntryPoint {
-  /** Identifies the entry point within its service. It is the name of the route, or a colon and the container's port. */
-  readonly name: string;
-  /** Identify it within the stack, as in `shop.example.com/api` and `port 8080`. The first one is for messages. */
-  readonly addresses: readonly string[];
-  /** The port of the container. */
-  readonly port: number;
-  /** It is absent for a published port. */
-  readonly route?: HttpRoute;
-  /** The request that shows whether it works. It is absent if none may be sent. */
-  readonly request: RouteRequest | undefined;
-}
 
 /** Returns the routes of some services. Each can take a part of another one's paths. */
 export function routesOfSpecs(specs: readonly ServiceSpec[]): HttpRoute[] {

@@ -13,11 +13,11 @@ import {
   type TaskExamination,
   type TaskId,
   type TaskQuery,
+type EntryPoint,
 } from '../../../../model/index.ts';
 import type { View } from '../../../../store/index.ts';
 import { isKnownReady, isLive, newestOf, roleOf } from '../../../replicas/tasks/index.ts';
 import { nameOfSpec } from '../revisions/lookup.ts';
-import type { EntryPoint } from './entry-points.ts';
 
 /** At most this many proxies are asked for their requests. They are a large enough sample of the visitors. */
 const MAX_PROXIES = 32;

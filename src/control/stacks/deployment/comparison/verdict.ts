@@ -50,14 +50,14 @@ import {
  * until its database has started. The visitors' requests of this period count, so those from before the errors were
  * first noticed cannot fail a release that has recovered since.
  */
-const ERROR_PERIOD_MS = 30_000;
+export const ERROR_PERIOD_MS = 30_000;
 /** How long a new task may take to respond, in milliseconds. */
-const RESPONSE_TIMEOUT_MS = 15_000;
+export const RESPONSE_TIMEOUT_MS = 15_000;
 /** The pause between two rounds while an entry point has errors, in milliseconds. */
-const ROUND_INTERVAL_MS = 1_000;
+export const ROUND_INTERVAL_MS = 1_000;
 /** How long a node that does not respond is asked again, in milliseconds. This outlasts the restart of its daemon. */
 const GAP_RETRY_MS = 10_000;
-const ROUND_TIMEOUT_MS = 60_000;
+export const ROUND_TIMEOUT_MS = 60_000;
 const MAX_CONCURRENT_STACKS = 16;
 
 type PendingVerdict = Extract<ReleaseVerdict, { State: 'pending' }>;
@@ -108,7 +108,7 @@ export function releaseVerdictJob(examineNode: ExamineNode): LeaderJob<Examinati
       if (stack === undefined || pending === undefined) return undefined;
       const Verdict: ReleaseVerdict =
         outcome.kind === 'succeeded'
-          ? nextVerdict(view, stack, pending, outcome.result, now)
+          ? nextVerdict(view, stack, subjectsOf(view, stack), pending, outcome.result, now)
           : { State: 'passed', Warnings: [`the routes and ports were not checked: ${messageOf(outcome.error)}`] };
       if (equalCanonical(Verdict, pending)) return undefined;
       return putDeployment({ ...stack, Deployment: { ...stack.Deployment, Verdict } });
@@ -138,9 +138,10 @@ function subjectsOf(view: View, stack: StoredStack): ComparedService[] {
 }
 
 /** Returns the verdict after one round. */
-function nextVerdict(
+export function nextVerdict(
   view: View,
   stack: StoredStack,
+  subjects: readonly ComparedService[],
   pending: PendingVerdict,
   examinations: Examinations,
   now: Instant,
@@ -150,7 +151,7 @@ function nextVerdict(
   const warnings: string[] = [];
   let retriesGaps = false;
   let awaitsRequests = false;
-  for (const subject of subjectsOf(view, stack)) {
+  for (const subject of subjects) {
     const name = nameOfSpec(subject.service.Spec);
     const examination = examinations.get(name);
     if (examination === undefined) continue;
