@@ -950,6 +950,7 @@ export {
 export {
   CLONE_LEASE_MS,
   type Clone,
+  type RehearsedBuild,
   type CloneComparison,
   type CloneOutcome,
   type ClonePayload,

@@ -8,6 +8,7 @@ import type { Kind } from '../kind.ts';
 import type { InternalMeta, Meta } from '../meta.ts';
 import type { NetworkSpec } from '../network/network.ts';
 import type { PayloadKind } from '../secret/payload.ts';
+import type { ImagePin } from '../service/image.ts';
 import type { EntryPoint, Regression, ReleaseBaseline } from './release-checks.ts';
 import type { RevisionService } from './revision.ts';
 
@@ -84,6 +85,12 @@ export interface CloneResult {
   readonly Output: readonly string[];
 }
 
+export interface RehearsedBuild {
+  readonly Service: string;
+  readonly Reference: string;
+  readonly Pin: ImagePin;
+}
+
 /** The state of a rehearsal's requests to its entry points. */
 export interface CloneComparison {
   /** When the requests of the current stage began. */
@@ -126,6 +133,8 @@ export interface Clone extends Meta {
     readonly TimeoutMs?: number;
     /** An HTTP status that does not fail a rehearsal, because the user has declared it as intended. */
     readonly AcceptedStatus?: number;
+    /** The fingerprint of the plan that is rehearsed, and those of its images that only a tag on one manager names. */
+    readonly Release?: { readonly Fingerprint: string; readonly Builds: readonly RehearsedBuild[] };
   };
   readonly Status: CloneStatus;
   readonly Internal: InternalMeta & {

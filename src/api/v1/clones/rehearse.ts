@@ -1,6 +1,7 @@
 /** Prepares the rehearsal of a release that has been planned and authorized. */
 import { messageOf, RucheError } from '../../../base/index.ts';
 import {
+  buildsOf,
   type CloneRequest,
   canSnapshot,
   type DeploymentPlan,
@@ -16,6 +17,7 @@ import { invalid } from '../../http/errors.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import type { ApiPorts } from '../../ports.ts';
 import { requireVolumes } from '../../volumes-port.ts';
+import { fingerprintOf } from '../stacks/plan.ts';
 import { openCatalog } from '../volumes/choice/routes.ts';
 import { authorizeReading } from '../volumes/restores.ts';
 import { chooseDataAt } from './data.ts';
@@ -35,6 +37,7 @@ export async function prepareRehearsal(
   const spec = {
     ...names,
     Purpose: 'rehearsal',
+    Release: { Fingerprint: fingerprintOf(planned), Builds: buildsOf(planned.proposed.content) },
     ...(TimeoutSeconds && { TimeoutMs: TimeoutSeconds * 1_000 }),
     ...(AcceptedStatus && { AcceptedStatus }),
   } as const;

@@ -2,6 +2,7 @@ import { RucheError, Semaphore, withTimeout } from '../../../base/index.ts';
 import {
   type AcceptedRequest,
   describeResolutionFailure,
+  findRehearsedBuild,
   findUpload,
   type ImageQuery,
   type ImageResolver,
@@ -28,12 +29,14 @@ export interface ResolvedRequest {
 /**
  * Pins each service of a request to what its tag stands for now, so that a tag that has moved is a change.
  *
+ * @param fingerprint That of the plan which the request applies. If that plan was rehearsed, it keeps its builds.
  * @throws {RucheError} `stack-tag-unchecked` if a tag that is already deployed cannot be resolved, because the service
  *   would otherwise pass as unchanged. `stack-image-absent` if the policy `never` finds no image.
  */
 export async function resolveTags(
   { swarm, images, clock }: ApiPorts,
   request: AcceptedRequest,
+  fingerprint: string | null,
   signal: AbortSignal,
 ): Promise<ResolvedRequest> {
   if (images === undefined) return { request, warnings: [] };
@@ -45,7 +48,12 @@ export async function resolveTags(
   const warnings = new Set<string>();
   const failures = await Promise.all(
     lookups.map(async (lookup) => {
-      const { reference: image } = lookup.query;
+      const { reference: image, spec = {} } = lookup.query;
+      const rehearsed = fingerprint === null ? undefined : findRehearsedBuild(view, request.stack, fingerprint, spec);
+      if (rehearsed !== undefined) {
+        pins.set(lookup.service, rehearsed);
+        return undefined;
+      }
       const deadline = { what: 'the lookup', timeoutMs: RESOLVE_TIMEOUT_MS, signal };
       try {
         const pin = await withTimeout(clock, deadline, (inner) =>

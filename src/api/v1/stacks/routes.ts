@@ -148,7 +148,8 @@ async function deploy(
     return submit(exchange, { request, inputs: { localNode }, timeoutSeconds, skipsFit: true });
   }
 
-  const { request: pinned, warnings } = await resolveTags(ports, accepted, exchange.signal);
+  const fingerprint = exchange.queryParams.get('plan');
+  const { request: pinned, warnings } = await resolveTags(ports, accepted, fingerprint, exchange.signal);
   const [data, hosts, ignored] = await Promise.all([
     gatherVolumes(ports, pinned, exchange),
     readHostsForColocation(ports, pinned, exchange),

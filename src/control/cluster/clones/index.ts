@@ -2,6 +2,7 @@
  * Runs sealed, temporary copies of stacks: for a command on past data, for the rehearsal of a release, and for the drill of
  * a backup. Start with `loop.ts`. See docs/design/clones.md.
  */
+export { buildsOf, findRehearsedBuild } from './builds.ts';
 export { DRILL_LABEL, drillScheduleLoop, drillStateOf } from './drill-schedule.ts';
 export { rehearsalCheckJob } from './entry-point-job.ts';
 export { cloneImpossible } from './errors.ts';

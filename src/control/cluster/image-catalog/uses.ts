@@ -1,5 +1,6 @@
 import {
   containerImageIds,
+  isCloneOutcome,
   parentStackOf,
   pinOf,
   projectDirectories,
@@ -50,6 +51,12 @@ export function* imageUses(view: View, ignoredRevisions?: ReadonlySet<string>): 
     Item.Kind === 'revision' ? Item.Content : [],
   );
   for (const content of [...kept, ...trashed]) yield* usesOfRevision(content);
+  // A release needs all its builds after its rehearsal, including those that the clone does not run.
+  for (const { Spec, Status } of view.list('clone'))
+    for (const { Service, Reference, Pin } of isCloneOutcome(Status.State) ? [] : (Spec.Release?.Builds ?? [])) {
+      const ids = Pin.Images?.map(({ ID }) => ID) ?? [];
+      yield { reference: Reference, ids, digest: undefined, service: Service, stack: Spec.Stack };
+    }
 }
 
 /** Returns the images that a rollback to a revision would run. */
