@@ -213,4 +213,29 @@ describe('the volumes of a group', hasRestic ? requiresBtrfs : requiresRestic, (
     await expectOneInstant(await newest((snapshot) => isBackup(snapshot) && isOfCounters(snapshot)));
     expect(await ruche('-p shop volume restore shop --at 1s --dry-run')).toMatch(/shop_files.*shop_rows/s);
   });
+
+  test.each([
+    ['with', { snapshots: '24h' }],
+    ['without', { snapshots: 'off' }],
+  ])('have one archive of a shared volume %s snapshots, which each service restores', async (kind, protection) => {
+    const service = (...volumes: string[]) => ({
+      image: 'busybox',
+      command: ['sh', '-c', 'touch /shared/file; sleep 9999'],
+      stop_signal: 'SIGKILL',
+      volumes,
+      deploy: { update_config: { monitor: SHORT_WAITS.monitor } },
+    });
+    const services = { a: service('shared:/shared', 'first:/a'), b: service('shared:/shared', 'second:/b') };
+    const volumes = { shared: {}, first: {}, second: {} };
+    const file = join(root, 'shared.yaml');
+    writeFileSync(file, JSON.stringify({ 'x-ruche': { backup: '@yearly', ...protection }, services, volumes }));
+    await ruche(`deploy --yes --pull never --name ${kind} -f ${file}`);
+    expect((await ruche(`backup now ${kind}_a`)).match(/Saved volume/g)).toHaveLength(3);
+    const saved: BackupSnapshot[] = JSON.parse(await ruche(`volume snapshot ls ${kind}_shared --json`));
+    expect(saved.filter(isBackup)).toHaveLength(1);
+    for (const key of ['a', 'b']) {
+      const output = await ruche(`volume restore ${kind}_${key} --snapshot latest --yes`);
+      expect(/Restored volumes .*/.exec(output)?.[0]).toContain(`${kind}_shared`);
+    }
+  });
 });

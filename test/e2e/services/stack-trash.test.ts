@@ -16,7 +16,7 @@ services:
     environment: {PGPASSWORD: "\${DB_PASSWORD:?}"}
     healthcheck: {test: pg_isready, interval: 10s, start_interval: 1s, start_period: 2m}
     secrets: [key]
-    volumes: [data:/data, ./scripts:/scripts:ro]
+    volumes: [data:/data, uploads:/uploads, ./scripts:/scripts:ro]
     deploy:
       placement: {constraints: [node.role == worker]}
       update_config: {monitor: ${SHORT_WAITS.monitor}}
@@ -24,6 +24,7 @@ secrets:
   key: {file: ./key}
 volumes:
   data:
+  uploads:
 `;
 
 describe('a removed stack with PostgreSQL', { ...requiresPostgres }, () => {
@@ -74,7 +75,7 @@ describe('a removed stack with PostgreSQL', { ...requiresPostgres }, () => {
     await rm(directory, { recursive: true, force: true });
   });
 
-  test('returns with all its rows and its generated password, by the command that the removal has printed', async () => {
+  test('returns with its rows, its password and its empty volume, by the command that the removal has printed', async () => {
     const output = await ruche('stack rm shop --volumes --yes');
     expect([await docker('secret ls -q'), await ruche('env ls -p shop -q')]).toEqual(['', '']);
     await follow(output, /To bring it back, run: (.*)/);
@@ -105,8 +106,8 @@ describe('a removed stack with PostgreSQL', { ...requiresPostgres }, () => {
     expect(await inside(`psql -Atc 'select count(*) from orders'`)).toBe('10');
 
     await ruche('stack rm shop --yes');
-    await ruche('volume rm shop_data --yes');
-    await ruche('volume rm --purge shop_data --yes');
+    await ruche('volume rm shop_data shop_uploads --yes');
+    await ruche('volume rm --purge shop_data shop_uploads --yes');
     expect(await ruche('restore shop --from-trash --dry-run')).toContain('so the stack starts empty');
     await expect(ruche('restore shop --from-trash')).rejects.toThrow('--yes');
   });
