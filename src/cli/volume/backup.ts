@@ -77,11 +77,16 @@ export async function backUp(service: string, flags: BackupFlags): Promise<void>
     throw volumeCliError('volume-backup-failed', { service: failure.Name, reason: printable(failure.Problem ?? '') });
 }
 
-/** Returns the result of a backup for the requested service, and for the others that it has saved too. */
+/**
+ * Returns the result of a backup for the requested service, and for the others that it has saved too. The archive of a
+ * shared volume is listed once.
+ */
 async function withPeers(daemon: DaemonAddress, status: BackupStatus): Promise<BackupStatus[]> {
   const { SavedWith = [] } = status;
   const peers = await Array.fromAsync(SavedWith, (id) => fetchApi(daemon, v1('GET /services/{id}/backup', { id })));
-  return [status, ...peers];
+  const results = [status, ...peers];
+  const firstWith = (id: string) => results.find(({ Snapshots }) => Snapshots.some(({ ID }) => ID === id));
+  return results.map((each) => ({ ...each, Snapshots: each.Snapshots.filter(({ ID }) => firstWith(ID) === each) }));
 }
 
 async function savedSnapshotIds(daemon: DaemonAddress): Promise<ReadonlySet<string>> {

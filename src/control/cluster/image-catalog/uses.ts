@@ -54,7 +54,7 @@ export function* imageUses(view: View, ignoredRevisions?: ReadonlySet<string>): 
   // A release needs all its builds after its rehearsal, including those that the clone does not run.
   for (const { Spec, Status } of view.list('clone'))
     for (const { Service, Reference, Pin } of isCloneOutcome(Status.State) ? [] : (Spec.Release?.Builds ?? [])) {
-      const ids = Pin.Images?.map(({ ID }) => ID) ?? [];
+      const ids = (Pin.Images ?? []).map(({ ID }) => ID);
       yield { reference: Reference, ids, digest: undefined, service: Service, stack: Spec.Stack };
     }
 }
