@@ -9,6 +9,7 @@
  */
 
 export {
+  buildsOf,
   type CloneData,
   type CloneRequest,
   cloneCreation,
@@ -18,7 +19,6 @@ export {
   DRILL_LABEL,
   dataVolumesOf,
   drillStateOf,
-  buildsOf,
   findRehearsal,
   findRehearsedBuild,
   hasDataOf,

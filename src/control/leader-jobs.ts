@@ -100,6 +100,7 @@ export function createLeaderJobs(io: LeaderIo): readonly LeaderJob[] {
     ...certificateJobs(io.certificates),
     ...imageJobs(io.images),
     autoscaleJob(io.readUsage),
+    rehearsalCheckJob(io.examineNode),
     credentialRefreshJob(io.runCredentialHelper),
     ...(volumes === undefined
       ? []
@@ -145,7 +146,6 @@ function volumeJobs(
     volumeRemovalJob(stackVolumes),
     cloneAdmissionJob(clones, readUsage),
     drillCheckJob(clones),
-    rehearsalCheckJob(io.examineNode),
   ];
   return jobs.map((job) => ({ ...job, perform: (input, signal) => ready.then(() => job.perform(input, signal)) }));
 }

@@ -950,7 +950,6 @@ export {
 export {
   CLONE_LEASE_MS,
   type Clone,
-  type RehearsedBuild,
   type CloneComparison,
   type CloneOutcome,
   type ClonePayload,
@@ -966,6 +965,7 @@ export {
   cloneStates,
   isCloneOutcome,
   MAX_CLONE_LIFETIME_MS,
+  type RehearsedBuild,
 } from './stack/clone.ts';
 export { isSameJobVersion, type JobResult, jobVersionOf } from './stack/job-result.ts';
 export {

@@ -371,6 +371,7 @@ export const objects: { readonly [T in WritableTable]: WithFullInternal<Tables[T
       ExpiresAt: 3,
       Plan: { Stages: [], Networks: [], Payloads: [] },
       Nodes: { db: 'node1' as NodeId },
+      Comparison: { StartedAt: 1, Regressions: [], Baselines: {} },
     },
   },
   stackRevision: {

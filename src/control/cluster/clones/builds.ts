@@ -4,7 +4,14 @@
  * A build on a manager has only a tag in that manager's engine, until a revision pins it. The other managers copy the image
  * during the rehearsal, but the tag is lost with its manager, and a second lookup of it would then fail.
  */
-import { type ImagePin, imageReferenceOf, pinDigest, type RehearsedBuild, type RevisionContent, type ServiceSpec } from '../../../model/index.ts';
+import {
+  type ImagePin,
+  imageReferenceOf,
+  pinDigest,
+  type RehearsedBuild,
+  type RevisionContent,
+  type ServiceSpec,
+} from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { clonesOf } from './records.ts';
 import { nameOfService } from './selection.ts';
@@ -18,7 +25,12 @@ export function buildsOf({ Services }: RevisionContent): RehearsedBuild[] {
 }
 
 /** Returns the image that a service had in the rehearsal of a plan, if it is a build that the managers still have. */
-export function findRehearsedBuild(view: View, stack: string, fingerprint: string, spec: ServiceSpec): ImagePin | undefined {
+export function findRehearsedBuild(
+  view: View,
+  stack: string,
+  fingerprint: string,
+  spec: ServiceSpec,
+): ImagePin | undefined {
   const rehearsal = clonesOf(view, stack).findLast(({ Spec }) => Spec.Release?.Fingerprint === fingerprint);
   const build = rehearsal?.Spec.Release?.Builds.find(
     ({ Service, Reference }) => Service === spec.Name && Reference === imageReferenceOf(spec),

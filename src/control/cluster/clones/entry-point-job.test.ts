@@ -2,8 +2,8 @@ import { expect, test } from 'vitest';
 import { routed } from '../../../../test/support/control/route-world.ts';
 import { SiteWorld } from '../../../../test/support/control/site-world.ts';
 import { job, type RequestedService } from '../../../../test/support/control/stack-world.ts';
-import { runToCompletion } from '../../../base/index.ts';
 import { type Clone, cloneId, isCloneOutcome } from '../../../model/index.ts';
+import { runToCompletion } from '../../runtime/steps.ts';
 import {
   acceptStackRequest,
   type ExaminationPlan,

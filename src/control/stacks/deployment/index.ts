@@ -10,10 +10,30 @@
  * `variables.ts` stores the variables of `ruche env`, and `trash.ts` brings a removed stack back.
  */
 
-export { entryPointBaselines, isCompared, observationsOf, planBaselineExamination, planResponseExamination } from './comparison/baseline.ts';
+export {
+  entryPointBaselines,
+  isCompared,
+  observationsOf,
+  planBaselineExamination,
+  planResponseExamination,
+} from './comparison/baseline.ts';
 export { entryPointsOf, routesOfSpecs } from './comparison/entry-points.ts';
-export { type EntryPointExamination, type ExaminationPlan, type Examinations, type ExamineNode, examineServices, planExamination } from './comparison/examine.ts';
-export { ERROR_PERIOD_MS, nextVerdict, RESPONSE_TIMEOUT_MS, ROUND_INTERVAL_MS, ROUND_TIMEOUT_MS, releaseVerdictJob } from './comparison/verdict.ts';
+export {
+  type EntryPointExamination,
+  type ExaminationPlan,
+  type Examinations,
+  type ExamineNode,
+  examineServices,
+  planExamination,
+} from './comparison/examine.ts';
+export {
+  ERROR_PERIOD_MS,
+  nextVerdict,
+  RESPONSE_TIMEOUT_MS,
+  ROUND_INTERVAL_MS,
+  ROUND_TIMEOUT_MS,
+  releaseVerdictJob,
+} from './comparison/verdict.ts';
 export { checkRestarts, restartMembers } from './operations/restart.ts';
 export { planRotation, type RotationScope } from './operations/rotation.ts';
 export { type OperationRequest, submitOperation } from './operations/submit-operation.ts';

@@ -1,12 +1,12 @@
 /** Formats the line `Check` of a plan: how a service will be verified, and which entry points will not be. */
 import { formatList } from '../../../../base/index.ts';
 import {
+  type EntryPoint,
   type EntryPointBaseline,
   isJob,
   probesOf,
   type ReleaseBaseline,
   type ServiceSpec,
-type EntryPoint,
 } from '../../../../model/index.ts';
 import type { ServiceChange } from '../revisions/compare.ts';
 import { hasResponded, hasWorked } from './baseline.ts';

@@ -1,6 +1,7 @@
 /** Finds out from the nodes how some services behave now. The same code examines a release before and after a deployment. */
 import { messageOf } from '../../../../base/index.ts';
 import {
+  type EntryPoint,
   isIngressNode,
   type NodeExamination,
   type NodeId,
@@ -13,7 +14,6 @@ import {
   type TaskExamination,
   type TaskId,
   type TaskQuery,
-type EntryPoint,
 } from '../../../../model/index.ts';
 import type { View } from '../../../../store/index.ts';
 import { isKnownReady, isLive, newestOf, roleOf } from '../../../replicas/tasks/index.ts';

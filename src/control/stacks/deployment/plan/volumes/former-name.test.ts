@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
 import { stackOf } from '../../../../../../test/support/compose-model.ts';
 import { ComposeWorld } from '../../../../../../test/support/control/compose-world.ts';
-import { runToCompletion } from '../../../../../base/index.ts';
 import { stackRequestOf } from '../../../../../compose/index.ts';
 import { Permissions } from '../../../../../model/index.ts';
+import { runToCompletion } from '../../../../runtime/steps.ts';
 import { unrestrictedCaller } from '../inputs.ts';
 import { planDeployment } from '../plan-deployment.ts';
 import { acceptStackRequest } from '../request/accept-request.ts';
