@@ -416,6 +416,8 @@ describe('the backups of a group', () => {
       app: stateful('app', { 'ruche.backup.schedule': schedule }, 'shared:/shared'),
       other: stateful('other', { ...daily, [WITH]: 'db' }),
     });
+    for (const { IsPooled: _pooled, ...record } of [...world.view.list('volumeRecord')])
+      world.apply([putIfUnchanged('volumeRecord', record)]);
     expect(keysOf(backupGroupOf(world.view, world.named('app')))).toEqual(keys);
   });
 
