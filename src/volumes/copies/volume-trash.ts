@@ -102,8 +102,8 @@ export class VolumeTrash {
    * Moves the data of a volume to the trash, and removes the volume. After a crash at any point, the data is in one of
    * the two volumes, and has a mark that keeps a prune from deleting it.
    *
-   * The current volume of a record goes there even if it is empty. A restore could otherwise not tell it from one whose
-   * data is lost, and its directory would lose its owner and its mode.
+   * The current volume of a record goes there even if it is empty. A restore could otherwise not distinguish it from one
+   * whose data is lost, and its directory would lose its owner and its mode.
    *
    * @param expected If it is set, only a volume that still has this mark is removed.
    * @returns False if there is no such plain local volume.

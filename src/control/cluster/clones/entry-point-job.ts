@@ -77,7 +77,7 @@ function concludeRound(view: View, clone: Clone, examinations: Examinations, now
   if (gap !== undefined) return elapsedMs < ERROR_PERIOD_MS ? undefined : cloneEnd(clone, 'canceled', gap, now);
 
   if (stageOf(clone).Kind === 'data') {
-    if (entryPoints.some((each) => elapsedMs < patienceFor(each))) return undefined;
+    if (entryPoints.some((each) => elapsedMs < retryPeriodOf(each))) return undefined;
     return nextStage(withComparison(clone, { ...comparison, Baselines: baselinesOf(clone, examinations) }));
   }
 
@@ -94,7 +94,7 @@ function concludeRound(view: View, clone: Clone, examinations: Examinations, now
   if (stopped !== undefined)
     return elapsedMs < ERROR_PERIOD_MS ? undefined : cloneEnd(clone, 'failed', `${stopped} has no ready task`, now);
   const failing = entryPoints.filter((each) => hasFailed(each) && each.response !== clone.Spec.AcceptedStatus);
-  if (failing.some((each) => elapsedMs < patienceFor(each))) return undefined;
+  if (failing.some((each) => elapsedMs < retryPeriodOf(each))) return undefined;
   const [{ entryPoint, response } = {}] = failing;
   if (entryPoint?.request === undefined || response === undefined) return cloneEnd(clone, 'passed', undefined, now);
   const reason = `GET ${formatRouteRequest(entryPoint.request)} works with neither release in a clone, which reaches nothing outside: ${describeStatus(response)}`;
@@ -107,7 +107,7 @@ function hasFailed({ entryPoint: { route, request }, response }: EntryPointExami
 }
 
 /** Returns for how long an entry point without a baseline is tried again, in milliseconds. */
-function patienceFor(examination: EntryPointExamination): number {
+function retryPeriodOf(examination: EntryPointExamination): number {
   const { response, isListening } = examination;
   if (!hasFailed(examination)) return isListening === false ? ERROR_PERIOD_MS : 0;
   return typeof response === 'number' && !isUnavailableStatus(response) ? ERROR_PERIOD_MS : START_PERIOD_MS;

@@ -1,4 +1,4 @@
-/** Tells the first deployment of a renamed project about the data that it has left under its former name. */
+/** Warns in the first deployment of a renamed project that its data remains under its former name. */
 import { formatList } from '../../../../../base/index.ts';
 import {
   advise,
@@ -44,7 +44,7 @@ function findData(view: View, name: string): VolumeRecord | undefined {
 
 /**
  * Returns a warning if a new stack starts with empty volumes, while a similar one has data in volumes with the same keys.
- * That stack may have been removed. This is no question, because a second copy of a project looks the same, and loses nothing.
+ * That stack may have been removed. No confirmation is needed, because nothing is lost, and a second copy of a project matches too.
  */
 export function formerNameWarnings(
   { view, stack, content }: ProposedRevision,
