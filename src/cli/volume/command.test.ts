@@ -46,6 +46,6 @@ test('a detached backup does not wait', async () => {
 });
 
 test('a detached backup fails if it has already failed', async () => {
-  const status = { Name: 'db', ServedRequest: 'r1', State: 'failed', Problem: 'no task runs' };
+  const status = { Name: 'db', ServedRequest: 'r1', State: 'failed', Problem: 'no task runs', Snapshots: [] };
   await expect(run(status, 'backup', 'now', 'db', '--detach')).rejects.toThrow('has failed: no task runs');
 });
