@@ -1315,6 +1315,7 @@ export {
   volumesOfOperation,
 } from './volume/volume-operation.ts';
 export {
+  type CopySource,
   checkedVolumeOf,
   claimKey,
   describeVolumeProblem,

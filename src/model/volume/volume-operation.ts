@@ -12,7 +12,7 @@ import { restoreCommand } from './copy-choice.ts';
 import { LOCAL_SNAPSHOT_PREFIX } from './local-snapshot.ts';
 import type { ReplicaHostname } from './replica-hostname.ts';
 import { TRASH_VOLUME_PREFIX } from './trash.ts';
-import type { VolumeRecord } from './volume-record.ts';
+import type { CopySource, VolumeRecord } from './volume-record.ts';
 import type { VolumeReference } from './volume-reference.ts';
 
 /**
@@ -128,6 +128,7 @@ export interface VolumeOperation extends Meta {
       readonly Hostnames?: readonly ReplicaHostname[];
       /** The state of the volume's own history that a restore returns to. */
       readonly SavedState?: SavedState;
+      readonly CopiedFrom?: CopySource;
       /** The highest generation of that record in the store or on the nodes, when the operation was planned. */
       readonly LastGeneration?: number;
     }>;

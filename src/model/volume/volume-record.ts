@@ -76,6 +76,12 @@ export interface LastDump {
   readonly StoppedAt?: number;
 }
 
+/** The volume of another stack whose files a restore has copied. */
+export interface CopySource {
+  readonly Stack: string;
+  readonly Volume: string;
+}
+
 /** One volume or host path with its own data. It outlives services and stacks. A node has at most one record for each name. */
 export interface VolumeRecord extends Meta, RecordPlaces {
   readonly ID: string;
@@ -96,6 +102,8 @@ export interface VolumeRecord extends Meta, RecordPlaces {
   readonly Origin?: VolumeOrigin;
   /** The hostnames of the deployed replicas that write or have written to it, oldest first. */
   readonly Hostnames?: readonly ReplicaHostname[];
+  /** It is set until a replica has the data. */
+  readonly CopiedFrom?: CopySource | undefined;
   /** The ID of the record whose data was given up for this one. */
   readonly Replaces?: string;
   /** While the record is `new`, the node sets aside any other data that it has under this name. */

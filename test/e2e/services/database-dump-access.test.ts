@@ -187,6 +187,18 @@ describe('the restore of a dump', { ...requirements, timeout: 400_000 }, () => {
       expect(await sql(`${stack}-staging`, server.admin, 'live')).toBe('copied');
     });
 
+    test('is needed if the first deployment has other passwords', { skip: stack !== 'mariadb' }, async () => {
+      const target = `${stack}-later`;
+      const files = (await snapshots(`${stack}_db`)).findLast(({ Kind }) => Kind === 'files');
+      await ruche(`volume restore ${stack}_db --snapshot ${files?.ID} --to-stack ${target} --yes`);
+      await expect(deployWith(target, 'staged')).rejects.toThrow(`ruche volume rm ${target}_data`);
+      await ruche(`volume rm ${target}_data --yes`);
+      await deployWith(target, 'staged');
+      await ruche(`volume restore ${stack}_db --snapshot ${saved} --to-stack ${target} --yes`);
+      await expectOwnPasswords(target, 'staged');
+      await ruche(`stack rm ${target} --yes`);
+    });
+
     test('fails if the database of that stack is missing from the dump', { skip: stack === 'mysql' }, async () => {
       await deployWith(`${stack}-staging`, stack === 'mariadb' ? 'live' : 'staged', 'other');
       const restoring = ruche(`volume restore ${stack}_db --snapshot ${saved} --to-stack ${stack}-staging --yes`);

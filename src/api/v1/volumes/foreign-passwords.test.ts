@@ -1,8 +1,8 @@
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
-import type { BackupSnapshot, ServiceSpec, VolumeOperation } from '../../../model/index.ts';
+import type { BackupSnapshot, ServiceSpec } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
-import { checkForeignPasswords, findPasswordConflict } from './foreign-passwords.ts';
+import { findPasswordConflict } from './foreign-passwords.ts';
 
 const files = { Kind: 'files', Stack: 'shop', Volume: 'shop_data' } as BackupSnapshot;
 const FROM_FILE = ['POSTGRES_PASSWORD_FILE=/run/secrets/db'];
@@ -45,16 +45,12 @@ test('files are refused if the passwords cannot be compared, unless the database
   expect(conflictOf(undefined, database('staging', [], undefined, 0))).toBe('');
 });
 
-test('a dump has no conflict', () => {
-  expect(conflictOf(undefined, database('staging', []), { ...files, Kind: 'dump' })).toBe('');
+test('a stopped database is refused files with passwords that are known to differ', () => {
+  const stopped = database('staging', ['POSTGRES_PASSWORD=b'], undefined, 0);
+  expect(conflictOf(database('shop', ['POSTGRES_PASSWORD=a']), stopped)).toContain('with a dump once it runs');
+  expect(conflictOf(database('shop', ['POSTGRES_PASSWORD=b']), stopped)).toBe('');
 });
 
-test.each([
-  ['shop', 0],
-  ['staging', 1],
-])('a restore into the stack %s, where no other database runs, has %i warnings', (Stack, count) => {
-  const services = [{ Spec: database('shop', []) }];
-  const view = { find: (_table: string, _index: string, stack: string) => (stack === 'shop' ? services : []) };
-  const spec = { Stack, Volumes: [{ Volume: { Name: `${Stack}_data` } }] } as unknown as VolumeOperation['Spec'];
-  expect(checkForeignPasswords(view as unknown as View, spec, [files])).toHaveLength(count);
+test('a dump has no conflict', () => {
+  expect(conflictOf(undefined, database('staging', []), { ...files, Kind: 'dump' })).toBe('');
 });

@@ -37,7 +37,7 @@ import type { Handlers } from '../handlers.ts';
 import { warningFields } from '../warnings.ts';
 import { admitExport } from './exports.ts';
 import { currentNodesFirst, findSnapshot } from './find-snapshot.ts';
-import { checkForeignPasswords } from './foreign-passwords.ts';
+import { rejectForeignPasswords } from './foreign-passwords.ts';
 import { authorizeLocalSnapshot, listLocalSnapshots } from './local-snapshots.ts';
 import { newerCopyWarnings, replacementsOf } from './newer-copies.ts';
 import { volumesOnTarget } from './operations.ts';
@@ -169,7 +169,7 @@ export async function prepareRestore(
   const decided = decide(initial, request.Node);
   const { spec, services, restarted, moved, warnings } = decided;
   rejectFilesBeforeUpgrade(initial, spec, snapshots);
-  const passwords = request.Stack === undefined ? [] : checkForeignPasswords(initial, spec, snapshots);
+  if (request.Stack !== undefined) rejectForeignPasswords(initial, spec, snapshots);
   const [first] = snapshots;
   if (first?.Kind === 'dump' && request.Stack === undefined && !request.AcceptsDataLoss)
     await requireCurrentDump(ports, initial, decided, first, signal);
@@ -194,7 +194,7 @@ export async function prepareRestore(
     ...(spec.Source.Kind === 'dump' && { Loader: `${services[0]?.Spec.Name}.${spec.Source.Slot}` }),
     Restarted: [...restarted],
     Moved: [...moved],
-    ...warningFields([...risks, ...warnings, ...passwords]),
+    ...warningFields([...risks, ...warnings]),
     NeedsConfirmation: services.length > 0 || risks.length > 0 || Volumes.some(({ Exists }) => Exists),
   };
   const step: VolumeStep = {

@@ -11,6 +11,7 @@ import {
   areOfOneBackup,
   type BackupSnapshot,
   COMMAND,
+  type CopySource,
   describeVolumes,
   isJob,
   isSetAside,
@@ -178,6 +179,7 @@ function planSnapshots(view: View, request: RestoreRequest): RestorePlan {
     ...(snapshot.Volume === names[at] && continuationOf(view, snapshot, request.copies)),
     isOutsidePool: snapshot.Local?.IsOutsidePool === true,
     ...(snapshot.Hostnames !== undefined && { Hostnames: snapshot.Hostnames }),
+    ...copySourceOf(snapshot, stack),
   }));
   const source = sourceOf(view, first, snapshots);
   requireOwner(name, stack, request.stack);
@@ -196,6 +198,10 @@ function planSnapshots(view: View, request: RestoreRequest): RestorePlan {
   const miss = `the tasks that use ${name} are on ${hostnames}, so they would not get the data on ${nameOf('node', node)}`;
   if (request.node === undefined) throw impossible(`${miss}; choose a node with --node`);
   return { ...plan, warnings: [...plan.warnings, warning('placement', name, miss)] };
+}
+
+function copySourceOf({ Stack, Volume }: BackupSnapshot, target: string | undefined): { CopiedFrom?: CopySource } {
+  return Stack === undefined || Volume === undefined || Stack === target ? {} : { CopiedFrom: { Stack, Volume } };
 }
 
 /** Reports whether a restored volume has belonged to a stack. A backup names the stack of its service instead, even for an external volume. */
@@ -369,6 +375,7 @@ interface Replacement {
     readonly LastGeneration?: number;
     readonly isOutsidePool?: boolean;
     readonly Hostnames?: readonly ReplicaHostname[];
+    readonly CopiedFrom?: CopySource;
   }>;
 }
 

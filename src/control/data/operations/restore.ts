@@ -34,7 +34,7 @@ export function movedSlotKeys({ MovedSlots }: VolumeOperation['Spec']): SlotKey[
 
 /** Ties the tasks to the target in the transaction that releases them, so that none starts anywhere else. */
 export function handOver(view: View, { Spec }: VolumeOperation, context: WriteContext): Verdict {
-  const relocated = Spec.Volumes.map(({ Volume, RecordID, Hostnames, SavedState, LastGeneration }) => {
+  const relocated = Spec.Volumes.map(({ Volume, RecordID, Hostnames, SavedState, LastGeneration, CopiedFrom }) => {
     const record = continuedRecord(view, Spec, Volume.Name, RecordID);
     // A snapshot from before a reset is not a part of the history of the record that it replaces.
     const isOfOtherRecord = record !== undefined && RecordID !== undefined && RecordID !== record.ID;
@@ -46,6 +46,7 @@ export function handOver(view: View, { Spec }: VolumeOperation, context: WriteCo
       formerGeneration: isOfOtherRecord ? undefined : LastGeneration,
       branch: Spec.Source.Kind === 'upgrade' ? ({ IsUpgrade: true } as const) : restored,
       hostnames: Hostnames,
+      copiedFrom: CopiedFrom,
     };
   });
   const relocation = dataRelocation(view, { nodeId: Spec.Target.NodeID, relocated, slots: Spec.MovedSlots }, context);

@@ -11,6 +11,7 @@ export { hasVolumeHost, type VolumeCheckIo, volumeCheckJob } from './check-job.t
 export { areClaimsOutdated } from './claims.ts';
 export { conversionState, conversionsOf, findUnheldTask } from './conversions.ts';
 export { copyReviewJob, isDataUnreachable, planCopyReview, type ReviewCopies } from './copy-review.ts';
+export { compareCredentials, databaseInVolume, specsOfStack } from './credentials.ts';
 export {
   checkReset,
   recordReassignment,

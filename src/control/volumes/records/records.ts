@@ -194,6 +194,7 @@ export class RecordWrites {
   claim({ ID }: VolumeRecord, key: SlotKey, state: 'pending' | 'confirmed'): void {
     const record = this.#current(ID);
     const existing = findClaim(record, key);
+    if (state === 'confirmed' && record.CopiedFrom !== undefined) this.update(record, { CopiedFrom: undefined });
     if (existing !== undefined && (state === 'pending' || !existing.IsPending)) return;
     const others = record.Claims.filter((claim) => claim !== existing);
     if (others.length >= MAX_CLAIMS) return;

@@ -38,6 +38,7 @@ export interface RelocatedVolume {
   readonly branch?: Pick<Branch, 'From' | 'IsUpgrade'>;
   /** The hostnames under which restored data was written, if they are known. They replace those of the record. */
   readonly hostnames?: readonly ReplicaHostname[] | undefined;
+  readonly copiedFrom?: VolumeRecord['CopiedFrom'];
 }
 
 interface Relocation {
@@ -80,7 +81,7 @@ export function dataRelocation(
 
 function recordRelocation(
   writes: RecordWrites,
-  { volume, record, formerId, formerGeneration = 0, branch, hostnames }: RelocatedVolume,
+  { volume, record, formerId, formerGeneration = 0, branch, hostnames, copiedFrom }: RelocatedVolume,
   node: Node,
   time: Timestamp,
 ): void {
@@ -90,6 +91,7 @@ function recordRelocation(
     State: 'unmarked',
     Generation,
     ...(branch && { Branches: withBranch(record?.Branches, { Generation, At: time, ...branch }) }),
+    ...(copiedFrom && { CopiedFrom: copiedFrom }),
     ...(volume.IsPooled && { IsPooled: volume.IsPooled }),
     ...(hostnames && !hasHostnames(record, hostnames) && { Hostnames: hostnames }),
   } as const;
@@ -102,6 +104,7 @@ function recordRelocation(
   const change = {
     ...arrived,
     Problem: undefined,
+    CopiedFrom: branch === undefined ? record.CopiedFrom : copiedFrom,
     IsPooled: volume.IsPooled,
     Standby: standbyAfter(record, node),
     // Disaster recovery also restores the volumes of replicas that were scaled away. They stay released, so that the

@@ -14,6 +14,7 @@ import { resolveNames } from './request/resolve-names.ts';
 import { withComposeStartup } from './specs/compose-startup.ts';
 import { withDatabasePortRefusals } from './specs/database-ports.ts';
 import { withDefaultOverlap, withDefaultStrategy, withWrittenOrders } from './specs/update-order.ts';
+import { withCopiedPasswordRefusals } from './volumes/copied-passwords.ts';
 import { withDatabaseDirectories, withDumpSchedules, withHostnameQuestions } from './volumes/databases.ts';
 import { withExistingVolumes } from './volumes/existing-volumes.ts';
 import { withHiddenFileWarnings } from './volumes/hidden-files.ts';
@@ -64,6 +65,7 @@ export const PLAN_STEPS: readonly PlanStep[] = [
     name: 'check-hostnames',
     run: (proposed, _request, { volumes }) => withHostnameQuestions(proposed, volumes?.images),
   },
+  { name: 'check-copied-passwords', run: withCopiedPasswordRefusals },
   {
     name: 'check-hidden-files',
     run: (proposed, _request, { volumes }) => withHiddenFileWarnings(proposed, volumes?.images),
