@@ -203,6 +203,10 @@ export interface ImagesPort {
   addImages(stack: string | undefined, configs: readonly Buffer[]): Promise<UploadProgress>;
   /** Copies an image to the other managers. Resolves when it has that many copies, which is two by default, or after a bounded wait. */
   replicate(id: string, signal: AbortSignal, copies?: 1 | 2): Promise<void>;
+  /** Returns the ID that a name in `FROM` has in the cluster, unless it follows a registry. An empty `platform` is that of this node. */
+  findBase(name: string, platform: string, signal: AbortSignal): Promise<string | undefined>;
+  /** Loads a result of `findBase` into this node's engine, without its name. */
+  loadBase(id: string, signal: AbortSignal): Promise<void>;
   /** Streams an image without a registry as an archive for `docker load`. It gets a copy first if this manager has none. */
   exportImage(id: string, signal: AbortSignal): AsyncIterable<Uint8Array>;
   /** Verifies and stores the result of `exportImage`. */

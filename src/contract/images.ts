@@ -116,6 +116,13 @@ export const imageOperations = {
     permission: ['imageUpload', 'list'],
     response: catalogImagesSchema,
   },
+  'GET /base-images': {
+    id: 'findBaseImage',
+    summary: "Find the image without a registry that a name in FROM has for this manager's embedded builder",
+    permission: ['image', 'read'],
+    requiredQuery: { name: text('An image name with an optional tag.') },
+    response: Type.Object({ ID: Type.Optional(text('The image ID. It is absent if no manager has such an image.')) }),
+  },
   'POST /images': {
     id: 'uploadImage',
     summary: 'Give a name to one image for each platform, or find out which layers must be sent first',

@@ -2,7 +2,14 @@ import { existsSync } from 'node:fs';
 import { realpath } from 'node:fs/promises';
 import { release } from 'node:os';
 import { join } from 'node:path';
-import { type ApiListener, checkListener, createApi, type EngineInfoPort, socketGroupId } from '../api/index.ts';
+import {
+  type ApiListener,
+  checkListener,
+  createApi,
+  type EngineInfoPort,
+  type ImagesPort,
+  socketGroupId,
+} from '../api/index.ts';
 import { runCredentialHelper } from '../distribution/index.ts';
 import { AuditLog } from '../history/index.ts';
 import {
@@ -99,6 +106,8 @@ async function start(
     ...context,
     pool,
     reclaimSpace: space.reclaimSpace,
+    // Builds arrive through the API, which opens after the swarm node.
+    clusterImages: (): ImagesPort | undefined => swarm.imageCopies(),
     readFeatureLevel: () => readFeatureLevel(configuration.stateDirectory),
   };
   const node = await openEngine(engineContext, (source) =>

@@ -31,6 +31,8 @@ beforeEach(async () => {
       }),
       exportImage: () => expect.unreachable(),
       importImage: () => expect.unreachable(),
+      findBase: () => expect.unreachable(),
+      loadBase: () => expect.unreachable(),
       replicate: async () => undefined,
     }),
   });

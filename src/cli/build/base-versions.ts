@@ -1,8 +1,9 @@
 /** Finds out which version of a base image a build would start from. */
 import { messageOf } from '../../base/index.ts';
 import { callApi, responseError } from '../../client/index.ts';
+import { v1 } from '../../contract/index.ts';
 import { parseDigest } from '../../images/index.ts';
-import { isFromRegistry, isImageName, type PullPolicy } from '../../model/index.ts';
+import { isFromRegistry, isImageName, isMutableReference, type PullPolicy } from '../../model/index.ts';
 import { lacksImageAccess } from '../access/privilege.ts';
 import { registryAuthHeader } from '../stack/registry-auth.ts';
 import type { Builder } from './builder.ts';
@@ -60,7 +61,7 @@ export function hasTriggers(name: string, local: LocalImage | undefined): boolea
   return name.includes('onbuild') || local?.hasTriggers === true;
 }
 
-/** The builder's copy of an image. */
+/** The builder's copy of an image, or the image that it is going to copy from another manager. */
 export interface LocalImage {
   readonly id: string;
   /** Its digests in the registry of the name. */
@@ -74,20 +75,34 @@ interface InspectedImage {
   readonly Config?: { readonly OnBuild?: readonly string[] | null } | null;
 }
 
-export async function inspectImage({ address, isCluster }: Builder, name: string): Promise<LocalImage | undefined> {
+export async function inspectImage(builder: Builder, name: string): Promise<LocalImage | undefined> {
+  const { address, isCluster } = builder;
   if (!isImageName(name)) return undefined;
   // The manager would respond as if it had no such image, and record a denial in the audit log.
   if (isCluster && (await lacksImageAccess(address))) return undefined;
-  const response = await callApi<InspectedImage>(address, `/images/${name}/json`);
-  if (!response.ok && response.status === 404) return undefined;
+  const clusterId = await findInCluster(builder, name);
+  const response = await callApi<InspectedImage>(address, `/images/${clusterId ?? name}/json`);
+  if (!response.ok && response.status === 404)
+    return clusterId === undefined ? undefined : { id: clusterId, digests: [], hasTriggers: false };
   if (!response.ok) throw responseError(response);
   const references = (response.body.RepoDigests ?? []).filter((reference) => isFromRegistry(name, [reference]));
   const digests = references.map((reference) => parseDigest(reference.replace(/.*@/, ''), `the digest of ${name}`));
   return {
     id: parseDigest(response.body.Id, `the ID of ${name}`),
-    digests,
+    digests: clusterId === undefined ? digests : [],
     hasTriggers: Boolean(response.body.Config?.OnBuild?.length),
   };
+}
+
+/** Returns the ID of the image that the embedded builder takes from the managers under this name, whichever of them has it. */
+async function findInCluster({ address, kind, isCluster }: Builder, name: string): Promise<string | undefined> {
+  if (kind !== 'embedded' || !isCluster || !isMutableReference(name)) return undefined;
+  const response = await callApi(address, v1('GET /base-images', { query: { name } }));
+  // A manager that has not been upgraded yet builds only from its own images.
+  if (!response.ok && response.status === 404) return undefined;
+  if (!response.ok) throw responseError(response);
+  const { ID } = response.body;
+  return ID === undefined ? undefined : parseDigest(ID, `the ID of ${name}`);
 }
 
 async function registryDigest({ address }: Builder, name: string) {

@@ -35,6 +35,8 @@ class FakeDaemon {
   /** The version of the image `base` in the registry, and the builder's copy. */
   published: string | undefined = digest('first');
   local: object | undefined;
+  /** The ID of the image `base` on another manager. */
+  clusterId: string | undefined;
   /** The ID that every build returns, as with a cache. */
   cachedId: string | undefined;
   services: object[] = [];
@@ -49,6 +51,8 @@ class FakeDaemon {
     if (path === '/services') return this.services;
     if (path === '/ruche/v1/session') return this.session;
     if (path === '/ruche/v1/images') return [...this.catalog.values()];
+    if (path === '/ruche/v1/base-images') return { ID: this.clusterId };
+    if (path === `/images/${this.clusterId}/json`) return undefined;
     if (path === '/images/base:latest/json') return this.local;
     if (path === '/distribution/base:latest/json') return this.published && { Descriptor: { digest: this.published } };
     if (path.startsWith('/distribution/')) return undefined;
@@ -186,6 +190,16 @@ test.each([
   daemon.session = { User: { Grants: [grant] } };
   expect(await deploy()).toMatchObject({ builds: [], images: first.images });
   expect(daemon.paths.includes('/images/base:latest/json')).toBe(isInspected);
+});
+
+test('builds again only when another manager has a new version of the base image', async () => {
+  const { daemon, deploy } = await setUp();
+  for (const version of ['loaded', 'loaded again']) {
+    daemon.clusterId = digest(version);
+    const notes = expect.stringContaining('the base image base:latest');
+    expect(await deploy()).toMatchObject({ builds: [{ pulls: false }], notes });
+    expect((await deploy()).builds).toEqual([]);
+  }
 });
 
 test('explains to an operator who may not build why a build is needed, and how to avoid it', async () => {

@@ -9,6 +9,7 @@
  * - Security defaults match Docker's. Unsupported options are rejected by name and never ignored.
  * - The engine is independent of services, stores and other engines. It gets images through `ImageSource`.
  */
+export type { ClusterImages } from './build/backend.ts';
 export type { Builder } from './build/builder.ts';
 export { linkMountIds } from './containers/cadvisor.ts';
 export { stopForHostShutdown } from './containers/host-shutdown.ts';

@@ -19,8 +19,15 @@ import {
   transferFailure,
 } from '../../distribution/index.ts';
 import { type OnCopyProgress, type PeerFetchResult, parseImageId } from '../../engine/index.ts';
-import { fetchImageIds, type ImageSource } from '../../images/index.ts';
-import type { NodeId, PullCredentials, TaskId } from '../../model/index.ts';
+import { fetchImageIds, hostPlatform, type ImageSource, imageError, parsePlatform } from '../../images/index.ts';
+import {
+  hasBuildTag,
+  isImageName,
+  isMutableReference,
+  type NodeId,
+  type PullCredentials,
+  type TaskId,
+} from '../../model/index.ts';
 import { type DiskUsage, findShortage, measureDisk, spareBytes } from '../../os/index.ts';
 import { replicationError } from '../../replication/index.ts';
 import type { Commit, View } from '../../store/index.ts';
@@ -177,6 +184,27 @@ export class MemberImages implements ImagesPort {
 
   replicate(...args: Parameters<ImagesPort['replicate']>): Promise<void> {
     return this.#replicator.replicate(...args);
+  }
+
+  /** A stack's own uploads do not count, because an operator could then put code into the build of a privileged service. */
+  async findBase(name: string, platform: string, signal: AbortSignal): Promise<string | undefined> {
+    // The images with a build tag belong to one stack.
+    const isSharedName = isImageName(name) && isMutableReference(name) && !hasBuildTag(name);
+    if (!isSharedName || this.#options.connections.manager === undefined) return undefined;
+    const pin = await this.resolver.findInCluster(
+      { reference: name, stack: undefined, credentials: undefined },
+      signal,
+    );
+    if (pin?.Source !== 'cluster') return undefined;
+    const { architecture } = platform === '' ? hostPlatform() : parsePlatform(platform, hostPlatform());
+    return pin.Images.find(({ Architecture = architecture }) => Architecture === architecture)?.ID;
+  }
+
+  async loadBase(id: string, signal: AbortSignal): Promise<void> {
+    // No service needs the image, so the next sweep would delete the copy while it arrives.
+    this.#replicas.retain(id);
+    const { isAvailable, failure } = await this.fetch(id, signal, () => undefined);
+    if (!isAvailable) throw failure ?? imageError('image-unknown', { name: id });
   }
 
   async *exportImage(id: string, signal: AbortSignal): AsyncGenerator<Uint8Array> {

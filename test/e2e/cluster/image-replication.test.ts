@@ -132,6 +132,26 @@ for (const engine of ['embedded', 'docker'] as const)
       await ok('operator', 'docker service rm shop_web');
     });
 
+    if (engine === 'embedded')
+      test('a build starts from the newest base image of all managers', slow, async () => {
+        await mkdir(join(directory, 'app'));
+        await writeFile(join(directory, 'app/Dockerfile'), 'FROM base:1\nRUN cp /version /built\n');
+        const services = { app: { build: '.', stop_signal: 'SIGKILL' } };
+        await writeFile(join(directory, 'app/compose.yaml'), JSON.stringify({ name: 'based', services }));
+        const build = 'docker build -qt based:1 app >/dev/null; docker run --rm --network none based:1 cat /built';
+        const deploy = 'cd app; ruche deploy --yes --builder cluster 2>&1';
+        for (const host of ['node2', 'node1', 'node3']) {
+          await save('base:1', versionLayer(host));
+          await ok(host, 'docker load -qi image.tar');
+          expect(await ok('node1', build)).toBe(host);
+          if (host === 'node2') continue;
+          await ok('node1', deploy);
+          expect(await ok('node1', 'cd app; ruche exec app cat /built')).toBe(host);
+        }
+        expect(await ok('node1', deploy)).toContain('The image of app is unchanged.');
+        await ok('node1', 'docker service rm based_app');
+      });
+
     test('all nodes of a rolling update fetch its image before their turn', slow, async () => {
       const first = await save('early:1', versionLayer('early one'));
       await ok('node1', 'ruche image upload image.tar');

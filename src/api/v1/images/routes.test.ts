@@ -24,6 +24,8 @@ beforeAll(async () => {
       addImages: async () => ({ images: [image] }),
       exportImage: () => expect.unreachable(),
       importImage: () => expect.unreachable(),
+      findBase: () => expect.unreachable(),
+      loadBase: () => expect.unreachable(),
       replicate: async () => undefined,
     }),
     registries: {

@@ -18,6 +18,10 @@ export function imageHandlers(ports: ApiPorts) {
   return {
     'GET /images': async ({ signal, identity }) =>
       json(catalogImages(await consistentView(ports.swarm, signal), identity?.permissions)),
+    'GET /base-images': async ({ queryParams, signal }) => {
+      const ID = await ports.imageCopies?.()?.findBase(parseName(queryParams.get('name') ?? ''), '', signal);
+      return json(ID === undefined ? {} : { ID });
+    },
     'POST /images': (exchange, body) => upload(ports, exchange, body),
     'PUT /layers/{id}': async (exchange) => {
       const images = await requireUploads(ports, exchange);

@@ -33,6 +33,8 @@ beforeEach(async () => {
       addImages: () => expect.unreachable(),
       exportImage: () => expect.unreachable(),
       importImage: () => expect.unreachable(),
+      findBase: () => expect.unreachable(),
+      loadBase: () => expect.unreachable(),
       replicate: () => expect.unreachable(),
     }),
   });

@@ -23,8 +23,17 @@ import type { CopyStep, FileStep, RunStep } from './steps.ts';
 
 const FULL_ID = /^(sha256:)?[0-9a-f]{64}$/;
 
-/** The parts of a request that pulls need. */
+/** The images that were built, loaded or uploaded on any manager. On another node, it finds none. */
+export interface ClusterImages {
+  /** Returns the ID that a name has in the cluster, unless it follows a registry. An empty `platform` is that of this node. */
+  findBase(name: string, platform: string, signal: AbortSignal): Promise<string | undefined>;
+  /** Loads a result of `findBase` into this node's engine, without its name. */
+  loadBase(id: string, signal: AbortSignal): Promise<void>;
+}
+
+/** The parts of a request that provide base images. */
 export interface BuildClient {
+  readonly clusterImages: ClusterImages | undefined;
   /** The X-Registry-Config header. */
   readonly registryConfig: string | undefined;
   /** Receives the lines of the response. */
@@ -56,18 +65,30 @@ export class Backend implements BuildBackend {
     const key = `${platform} ${name}`;
     const known = this.#images.get(key);
     if (known !== undefined) return known;
-    let image = options.alwaysPull ? undefined : await images.resolve(name);
+    const clusterId = options.alwaysPull ? undefined : await this.#loadFromCluster(name, platform);
+    let image = options.alwaysPull ? undefined : await images.resolve(clusterId ?? name);
     if (image === undefined) {
       const RegistryAuth = selectRegistryAuth(this.#client.registryConfig, parseReference(name).domain);
       const onProgress = this.#client.emit;
       image = await images.pull(name, { credentials: { RegistryAuth }, platform, onProgress, signal });
     } else {
-      this.#checkOwner(name, image.id);
-      if (platform !== '') images.requirePlatform(name, platform);
+      if (clusterId === undefined) this.#checkOwner(name, image.id);
+      if (platform !== '') images.requirePlatform(clusterId ?? name, platform);
     }
     const snapshot = { ...store.useImage(image.id), isStored: true };
     this.#images.set(key, snapshot);
     return snapshot;
+  }
+
+  /** Returns the ID of the image that a service would get under this name, if it has no registry, and gives this node a copy. */
+  async #loadFromCluster(name: string, platform: string): Promise<string | undefined> {
+    const { images, signal } = this.#build;
+    const { clusterImages } = this.#client;
+    const id = await clusterImages?.findBase(name, platform, signal);
+    if (id === undefined || (await images.resolve(id)) !== undefined) return id;
+    this.print(`Copying ${name} from the managers`);
+    await clusterImages?.loadBase(id, signal);
+    return id;
   }
 
   /**

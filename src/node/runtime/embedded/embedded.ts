@@ -4,6 +4,7 @@ import { type ApiEvent, engineVersion, serverVersion } from '../../../api/index.
 import { wallTime } from '../../../base/index.ts';
 import { toBuffers } from '../../../distribution/index.ts';
 import {
+  type ClusterImages,
   createEmbeddedEngine,
   type EmbeddedEngine,
   linkMountIds,
@@ -32,6 +33,8 @@ export async function openEmbedded(
   context: EngineContext & {
     readonly pool: VolumePool;
     readonly reclaimSpace: ReclaimSpace;
+    /** Returns undefined outside a swarm. */
+    readonly clusterImages: () => ClusterImages | undefined;
     readonly readFeatureLevel: () => Promise<number | undefined>;
   },
   resolveBindSource: ResolveBindSource,
@@ -118,7 +121,7 @@ export async function openEmbedded(
     },
     apiBackend: createEmbeddedBackend(
       engine,
-      localImages(images, builder, engine),
+      localImages(images, builder, engine, context.clusterImages),
       {
         configNetworks,
         bridges: containers,

@@ -1,9 +1,14 @@
 import type { LocalImages } from '../../../api/docker/engine/index.ts';
-import type { Builder, EmbeddedEngine } from '../../../engine/embedded/index.ts';
+import type { Builder, ClusterImages, EmbeddedEngine } from '../../../engine/embedded/index.ts';
 import type { Images } from '../../../images/index.ts';
 
 /** Adapts the embedded engine's image store and builder to the API's `LocalImages` interface. */
-export function localImages(images: Images, builder: Builder, engine: EmbeddedEngine): LocalImages {
+export function localImages(
+  images: Images,
+  builder: Builder,
+  engine: EmbeddedEngine,
+  clusterImages: () => ClusterImages | undefined,
+): LocalImages {
   return {
     list: (filters) => images.list(filters),
     inspect: (reference) => images.inspect(reference),
@@ -20,7 +25,9 @@ export function localImages(images: Images, builder: Builder, engine: EmbeddedEn
     push: (reference, registryAuth, signal) =>
       streamProgress((onProgress) => images.push(reference, registryAuth, { onProgress, signal })),
     build: (archive, options) =>
-      streamProgress((emit, drained) => builder.build({ ...options, archive, emit, drained })),
+      streamProgress((emit, drained) =>
+        builder.build({ ...options, archive, emit, drained, clusterImages: clusterImages() }),
+      ),
     findContextChunks: (stack, request) => builder.findChunks(stack, request),
     buildCache: () => builder.usage(),
     pruneBuildCache: (filters, keepBytes) => builder.prune(filters, keepBytes),
