@@ -45,6 +45,7 @@ import {
 } from './repeated-assets.ts';
 import { rateTables, routeOptionLines, userLine } from './route-options.ts';
 import { MARK_STREAMS } from './runtime-api.ts';
+import { restorePrefixLines } from './stripped-redirects.ts';
 import { LUA_UPLOAD_FILTER, UPLOAD_BACKEND, UPLOAD_LIST, uploadBackendLines, uploadLines } from './uploads.ts';
 import { LUA_LAST_BYTE_FILTER, WAITED_UPLOAD_BACKEND, waitedUploadBackendLines } from './waited-uploads.ts';
 import {
@@ -203,6 +204,7 @@ function render({ routing, servers }: Pick<ProxyPlan, 'routing' | 'servers'>, ho
     section('frontend private', [
       ...privateFrontendLines,
       ...attemptLines,
+      ...restorePrefixLines(paths),
       'use_backend %[var(txn.route)]',
       `default_backend ${CLOSED_BACKEND}`,
       ...accessLogLines(settings),
@@ -239,6 +241,7 @@ function publicFrontendLines(settings: ProxySettings, host: HostOptions): readon
     ...challengeLines(settings),
     ...healthLines,
     ...routingLines,
+    ...restorePrefixLines(paths),
   ];
 }
 

@@ -3,6 +3,7 @@ import { type BasicAuthUser, type HttpRoute, type ProxySettings, ratePeriods } f
 import { respondWithPage } from './error-pages.ts';
 import { forwardAuthLines } from './forward-auth.ts';
 import type { Backend, Routing } from './plan.ts';
+import { rememberPrefixLines } from './stripped-redirects.ts';
 
 /** The cost of a hash grows with the length of the password. This fits the longest user name and password in base64. */
 const MAX_AUTHORIZATION_LENGTH = 300;
@@ -145,5 +146,6 @@ function stripPrefixLines({ StripPrefix }: HttpRoute): readonly string[] {
     // The result starts with a single slash, because URL parsers read `//x` and `/\x` as the host `x`.
     String.raw`http-request replace-path '${prefix}[/\\]*(.*)' '/\1'`,
     `http-request set-header X-Forwarded-Prefix ${StripPrefix}`,
+    ...rememberPrefixLines(StripPrefix),
   ];
 }

@@ -120,6 +120,43 @@ function testResponses(): void {
       expect(await locationFor(other)).toBe(other);
   });
 
+  test('adds a stripped prefix to a redirect, unless the redirect is meant for a route', async () => {
+    const port = await listen(({ headers }, response) =>
+      response.writeHead(302, { location: String(headers['x-to']) }).end(),
+    );
+    route('api', port, { host: 'web.test,shop.test,*.web.test', path: '/api', 'strip-path': 'true' });
+    route('auth', port, { host: 'web.test', path: '/auth' });
+    route('shop', port);
+    await apply();
+    const locationFor = async (url: string, to: string, headers = {}) => {
+      const { hostname, pathname } = new URL(`http://${url}`);
+      return (await open(at(pathname, { 'x-to': to, ...headers }, hostname))).headers.location;
+    };
+    const corrected = [
+      ['web.test/api/a', '/login?next=/auth/#b', '/api/login?next=/auth/#b'],
+      ['web.test/api/a', '/', '/api/'],
+      ['web.test/api/a', '/apiary', '/api/apiary'],
+      ['web.test/api/a', 'https://web.test/login', 'https://web.test/api/login'],
+      ['web.test/api/a', `http://web.test:${port}/login`, 'http://web.test/api/login'],
+      ['a.web.test/api/a', '/login', '/api/login'],
+      ['shop.test/api/docs', '/docs/?a', '/api/docs/?a'],
+      ['shop.test/api/docs/', '/docs', '/api/docs'],
+    ] as const;
+    for (const [url, to, expected] of corrected) {
+      expect(await locationFor(url, to), `${url} to ${to}`).toBe(expected);
+      expect(await locationFor(url, to, AS_STYLE), `${url} to ${to} with compression`).toBe(expected);
+    }
+    const unchanged = {
+      'web.test/api/a': ['/api', '/api?a', '/api/login', 'http://web.test/api/login', '/auth/login', 'login', '?a'],
+      'web.test/api/b': ['//web.test/login', '/\\b.test/', 'http://b.test/login', 'http://web.test:81/login'],
+      'a.web.test/api/a': ['/api/login'],
+      'shop.test/api/login': ['/', '/login?failed', '/api/login/'],
+      'web.test/auth/a': ['/login'],
+    };
+    for (const [url, locations] of Object.entries(unchanged))
+      for (const to of locations) expect(await locationFor(url, to), url).toBe(to);
+  });
+
   test('compresses assets by default, and documents only with the label', async () => {
     const port = await listen(({ url = '' }, response) => response.setHeader('content-type', url.slice(1)).end(TEXT));
     route('web', port);
