@@ -22,6 +22,7 @@ import {
   standbySyncJob,
 } from './data/standby/index.ts';
 import { type CertificateIssuer, certificateJobs } from './network/ingress/index.ts';
+import { announcementJob, type WaitForNetworks } from './replicas/announcement/index.ts';
 import type { LeaderJob } from './runtime/leader-job.ts';
 import { autoscaleJob, type UsageReader } from './services/autoscale/index.ts';
 import {
@@ -59,6 +60,7 @@ export interface LeaderIo {
   readonly readLogTail: LogTailReader;
   readonly readUsage: UsageReader;
   readonly examineNode: ExamineNode;
+  readonly waitForNetworks: WaitForNetworks;
   /** A simulated node has neither of these. */
   readonly volumes?: VolumeIo;
   readonly notifications?: NotificationIo;
@@ -97,6 +99,7 @@ export function createLeaderJobs(io: LeaderIo): readonly LeaderJob[] {
   return [
     failureLogJob(io.readLogTail),
     releaseVerdictJob(io.examineNode),
+    announcementJob(io.waitForNetworks),
     ...certificateJobs(io.certificates),
     ...imageJobs(io.images),
     autoscaleJob(io.readUsage),

@@ -27,7 +27,7 @@ test('requests wait only while a changing route has no task, and not for a route
   expect(waitAt(132)).toBe('30000');
 });
 
-test('the requests of a route with a task wait while a dependency is replaced, and until the other nodes have its new task', () => {
+test('the requests of a route with a task wait while a dependency is replaced', () => {
   const { records, plan } = routed();
   const outages = new PlannedOutages();
   records.setChanging('web', true, 'AwaitsDependency');
@@ -35,7 +35,7 @@ test('the requests of a route with a task wait while a dependency is replaced, a
   records.putVersion('t1', 'web', 80, 1);
   expect(outages.update(plan(), 0).get('web._')).toBe('30000');
   records.setChanging('web', false, 'AwaitsDependency');
-  expect([5_000, 5_999, 6_000].map((now) => outages.update(plan(), now).size)).toEqual([1, 1, 0]);
+  expect(outages.update(plan(), 0).size).toBe(0);
 });
 
 test.each([{ wait: 'off' }, { wait: '0s' }, { maintenance: 'true' }])(

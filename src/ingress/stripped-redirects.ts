@@ -1,6 +1,6 @@
 // Puts the prefix that `strip-path` has removed back into a task's redirect. See docs/design/ingress.md#route-options.
 
-/** The files in which the public frontend looks up a route. */
+/** The maps with which the public frontend selects a route. */
 interface RouteMaps {
   readonly hosts: string;
   readonly wildcards: string;
@@ -18,7 +18,7 @@ export function rememberPrefixLines(prefix: string): readonly string[] {
 /**
  * The last `http-response` rules of a frontend. They would slow down each reload if every backend had them.
  *
- * A location that leads to a route stays as it is, because the task may have added the prefix itself, or may send its visitors
+ * A location that matches a route stays as it is, because the task may have added the prefix itself, or may send its visitors
  * to another service. The exception is a redirect that only adds or removes the slash at the end of the task's path.
  */
 export function restorePrefixLines({ hosts, wildcards, prefixes }: RouteMaps): readonly string[] {

@@ -22,12 +22,6 @@ const SURELY_NOT_FULL_BYTES = 16 * 1024;
 const MAX_PLANNED_OUTAGE_MS = 120_000;
 
 /**
- * Requests wait for this long after a dependency is ready. Each node learns of the new task by itself, so this proxy can
- * be ahead of the node whose task calls the dependency, and that node would still refuse the connection.
- */
-const DEPENDENCY_SETTLE_MS = 1_000;
-
-/**
  * Defines the action `lua.await_task`. It sets `txn.wait` to `over` or `expired`, unless the client has left.
  *
  * The action must not return a value, not even `act.YIELD`. HAProxy would leave it on the Lua stack of the stream, and then
@@ -110,13 +104,10 @@ export const lateWaitingLines = [
 export class PlannedOutages {
   /** When each backend lost its last task or a dependency. */
   #since = new Map<string, Instant>();
-  /** Until when the requests of each service wait for a dependency. It is infinite while that is being replaced. */
-  #dependencyAwaitedUntil = new Map<string, Instant>();
 
   /** Returns the entries of `WAITING_MAP`. Call it with each new plan, and regularly. */
   update(plan: ProxyPlan, now: Instant): ReadonlyMap<string, string> {
-    const { routing, servers, changing } = plan;
-    const withoutDependency = this.#trackDependencies(plan.withoutDependency, now);
+    const { routing, servers, changing, withoutDependency } = plan;
     // A route that has lost its tasks in a crash gets the error page, even during a change of a dependency.
     const mustWait = (backend: Backend) =>
       (serversOfBackend(servers, backend).length === 0 ? changing : withoutDependency).has(backend.serviceId);
@@ -133,15 +124,5 @@ export class PlannedOutages {
       if (now - since < Math.max(MAX_PLANNED_OUTAGE_MS, 2 * WaitMs)) entries.set(name, String(WaitMs));
     }
     return entries;
-  }
-
-  /** Returns the services whose dependency is being replaced, or has only just become ready. */
-  #trackDependencies(replaced: ReadonlySet<string>, now: Instant): ReadonlyMap<string, Instant> {
-    const deadlines = new Map<string, Instant>();
-    for (const [serviceId, until] of this.#dependencyAwaitedUntil)
-      if (now < until) deadlines.set(serviceId, Math.min(until, now + DEPENDENCY_SETTLE_MS));
-    for (const serviceId of replaced) deadlines.set(serviceId, Number.POSITIVE_INFINITY);
-    this.#dependencyAwaitedUntil = deadlines;
-    return deadlines;
   }
 }

@@ -480,6 +480,16 @@ export class Manager {
     cancelTimer();
   }
 
+  /** Resolves when the nodes have applied the current records of these networks, apart from those that time out. */
+  async waitForNetworks(ids: readonly NetworkId[], signal: AbortSignal): Promise<void> {
+    signal.throwIfAborted();
+    const { promise, resolve, reject } = Promise.withResolvers<void>();
+    const abort = () => reject(signal.reason);
+    signal.addEventListener('abort', abort);
+    this.#dispatcher.drainer.drainNetworks(new Set(ids), resolve);
+    await promise.finally(() => signal.removeEventListener('abort', abort));
+  }
+
   /** Probes the other managers. Unlike their stored status, the result needs no leader. */
   async probeManagers(signal: AbortSignal): Promise<readonly ManagerProbe[]> {
     const others = [...this.#store.find('node', 'has', 'managerStatus')].filter(({ ID }) => ID !== this.#nodeId);

@@ -154,7 +154,7 @@ export interface ServiceInNetwork extends BaseRecord {
   readonly BlocksIpv6Clients?: true;
   /** The service's HTTP routes, if it has any. Only set in the ingress network. */
   readonly Routes?: readonly HttpRoute[];
-  /** Set beside `Routes` while a task with `Internal.IsPlanned` is not ready yet. */
+  /** Set beside `Routes` while a task has `Internal.IsPlanned`. */
   readonly AwaitsReplacement?: true;
   /** Set beside `Routes` while such a task is the only replica of a service that this one may call. */
   readonly AwaitsDependency?: true;

@@ -125,10 +125,12 @@ export function preparationProblem({ DesiredState, Internal: { Preparation } }: 
   return error ? `the task keeps running, because its replacement cannot be prepared: ${error}` : undefined;
 }
 
-/** Reports whether the proxies let requests wait for a task, if its routes have no other. */
-export function isAwaitedReplacement({ Internal, DesiredState, Status }: Task): boolean {
-  if (Internal.IsPlanned === undefined) return false;
-  return compareStates(DesiredState, 'running') <= 0 && compareStates(Status.State, 'running') < 0;
+/**
+ * Reports whether the proxies let requests wait for a task, if its routes have no other. A task that has failed counts until it
+ * is shut down, so that the wait has no gap if its replacement is awaited too.
+ */
+export function isAwaitedReplacement({ Internal, DesiredState }: Task): boolean {
+  return Internal.IsPlanned === true && compareStates(DesiredState, 'running') <= 0;
 }
 
 export interface TaskInternal extends InternalMeta {
@@ -189,7 +191,10 @@ export interface TaskInternal extends InternalMeta {
   readonly HasStandby?: true;
   /** Set on a running task that is to stop before its replacement starts. Read it with `currentPreparation`. */
   readonly Preparation?: Preparation;
-  /** Set on a task with routes that replaces another in a release, a restart, a move or a drain, and not after a failure. */
+  /**
+   * Set on a task with clients that replaces another in a release, a rollback, a restart, a move or a drain. `announcementJob`
+   * removes it once the task runs, and the nodes on its networks have acknowledged that.
+   */
   readonly IsPlanned?: true;
 }
 

@@ -23,7 +23,7 @@ export function createLeaderIo(
   examineNode: ExamineNode,
   publishChallenge: PublishChallenge,
   runDirectory: string,
-): LeaderIo {
+): Omit<LeaderIo, 'waitForNetworks'> {
   return {
     certificates: certificateIssuer(wall, runDirectory, publishChallenge),
     images,

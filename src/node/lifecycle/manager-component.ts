@@ -280,7 +280,7 @@ function openManager(
     (await peers.call(manager, networksSync, change, { signal })).index;
   const ports = { clock, wall, random, log, channel: thread.channel, runs: rucheVersion(version), queryManager };
   const hooks = { timeCommit: metrics.timeCommit, onRestored, onRemoved, onFatal };
-  return startManager({
+  const started: Promise<Manager> = startManager({
     portProber: node.network.status.portProber,
     nodeId,
     isHostRunning,
@@ -302,8 +302,10 @@ function openManager(
         configuration.runDirectory,
       ),
       ...leaderIo,
+      waitForNetworks: async (ids, signal) => await (await started).waitForNetworks(ids, signal),
     }),
   });
+  return started;
 }
 
 interface FeatureLevelOptions {

@@ -79,6 +79,7 @@ describe('the services behind a site', { timeout: TEST_TIMEOUT_MS }, () => {
   test.each([
     ['a release', () => release(2)],
     ['a new command', () => release(2, '-v')],
+    ['an automatic rollback', () => expect(release(3, '--unknown')).rejects.toThrow(/back at revision/)],
     ['a restart', () => ruche('restart shop_api')],
   ])('%s of an API fails no request', async (_name, change) => {
     const { id } = await runningTask('shop_api');

@@ -26,7 +26,11 @@ const HANG_PROBABILITY = 0.1;
 const SITE_ERROR_PROBABILITY = 0.4;
 
 /** Creates the leader's jobs with I/O that uses `simulatedCall`. */
-export function simulatedJobs(environment: JobEnvironment, volumes: VolumeIo): readonly LeaderJob[] {
+export function simulatedJobs(
+  environment: JobEnvironment,
+  volumes: VolumeIo,
+  waitForNetworks: LeaderIo['waitForNetworks'],
+): readonly LeaderJob[] {
   const issued = (host: string, validityMs: number) => {
     const expiresAt = wallTime(environment.clock) + validityMs;
     return { certificate: `${host} until ${expiresAt}`, privateKey: 'key', expiresAt };
@@ -61,6 +65,7 @@ export function simulatedJobs(environment: JobEnvironment, volumes: VolumeIo): r
     certificates,
     images,
     volumes,
+    waitForNetworks,
     runCredentialHelper: (helper, _registry, signal) =>
       simulatedCall(environment, signal, () => ({ RegistryAuth: helper })),
     readLogTail: ({ ID }, _count, signal) => simulatedCall(environment, signal, () => [`log of ${ID}`]),

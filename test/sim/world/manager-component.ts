@@ -59,6 +59,7 @@ export class SimulatedComponent implements RunningComponent {
     await this.#startRaft(raftEnd);
     const jobEnvironment = { nodeId: host.nodeId, clock, random };
     const volumeIo = this.#options.data.leaderIo(jobEnvironment, () => this.manager, seams);
+    const jobs = simulatedJobs(jobEnvironment, volumeIo, (ids, signal) => this.manager.waitForNetworks(ids, signal));
     const manager = await startManager({
       nodeId: host.nodeId,
       runs: host.version,
@@ -73,7 +74,7 @@ export class SimulatedComponent implements RunningComponent {
       onQuarantined: ({ loop, key, error }) => onQuarantined(`${loop} ${key}`, error),
       nextTurn: process.nextTick,
       loops: seams.loops(createLoops(seams.serviceLoops(serviceLoops()))),
-      jobs: seams.jobs(simulatedJobs(jobEnvironment, volumeIo), jobEnvironment),
+      jobs: seams.jobs(jobs, jobEnvironment),
       queryManager: seams.queryManager(calls.join(host.nodeId, endpoint)),
       queryLoad: (target) =>
         calls.call({ ...endpoint, clock }, target, managerLoad, undefined, async (other) => other.loadReport()),

@@ -1,5 +1,6 @@
 import type { Cancel } from '../../../src/base/index.ts';
 import { checkedPorts, releaseCheckOf } from '../../../src/control/index.ts';
+import { announcementJob } from '../../../src/control/replicas/announcement/index.ts';
 import { needsExamination } from '../../../src/control/replicas/tasks/index.ts';
 import {
   BRIEF_LISTENER_WAIT_MS,
@@ -26,6 +27,8 @@ import {
 } from '../../../src/model/index.ts';
 import type { Commit } from '../../../src/store/index.ts';
 import type { World } from './world.ts';
+
+const announcement = announcementJob(async () => undefined);
 
 const STANDBY: ProbeStatus = { State: 'failing', Message: 'HTTP status 503' };
 
@@ -70,6 +73,8 @@ export class FakeAgents {
   readonly #startedAt = new Map<TaskId, number>();
   readonly #instantFetches: Array<() => void> = [];
   readonly #poweredOff = new Set<NodeId>();
+  /** How long the nodes take to acknowledge the endpoint of a new task. */
+  acknowledgmentMs = 0;
 
   constructor(world: World) {
     this.#world = world;
@@ -99,6 +104,7 @@ export class FakeAgents {
       if (changed.after === undefined) this.#cancelStep(changed.id as TaskId);
       else this.#scheduleStep(changed.after);
       if (changed.after?.Internal.Preparation !== changed.before?.Internal.Preparation) this.#fetch(changed.after);
+      if (announcement.input(this.#world.view, changed.id) !== undefined) this.#announce(changed.id);
     }
   }
 
@@ -230,6 +236,20 @@ export class FakeAgents {
   #isFoundSilent(task: Task): boolean {
     const isExamined = needsExamination(this.#world.view, this.#world.view.get('service', task.ServiceID));
     return isExamined && this.#behaviorOf(task).ports?.length === 0;
+  }
+
+  /** Stands in for the runner of the leader job that ends the wait for a new task. */
+  #announce(id: string): void {
+    const { clock, view, random } = this.#world;
+    clock.after(this.acknowledgmentMs, () => {
+      const write = announcement.record(
+        view,
+        id,
+        { kind: 'succeeded', result: undefined },
+        { now: clock.now(), random },
+      );
+      if (write !== undefined) this.#world.apply([write]);
+    });
   }
 
   /** Ends the downloads that take no time. */

@@ -43,6 +43,7 @@ import {
   migratesOnlyIfListening,
   needsStopReport,
   newestOf,
+  passesOnWait,
   put,
   replaceTask,
   type StartDelay,
@@ -208,7 +209,7 @@ function replace(
   const isRestart = endedOnItsOwn(task) && hasSameSpec && !isExcused;
   const preparation = currentPreparation(view, task);
   const moveTo = preparation?.State === 'done' ? preparation.NodeID : undefined;
-  const isPlanned = drained && isPlannedDeparture(view, service, task);
+  const isPlanned = drained ? isPlannedDeparture(view, service, task) : passesOnWait(view, service, task);
   return {
     preconditions: [taskUnchanged(task), specUnchanged(service)],
     changes: [
@@ -240,9 +241,10 @@ export function replaceUnstarted(
   const State = needsStopReport(service, task) ? task.Status.State : 'shutdown';
   const stopped = withObservedStatus(task, { ...status, State }, context);
   const startDelay = inheritStartDelay(startDelayFor(view, stopped, context.now, 0), task, context);
+  const isPlanned = passesOnWait(view, service, task);
   const replacement = hasSuccessor(view, task)
     ? []
-    : [createTask(service, { slotRef: slotRefOf(task), startDelay }, context)];
+    : [createTask(service, { slotRef: slotRefOf(task), startDelay, isPlanned }, context)];
   return {
     preconditions: [taskUnchanged(task), specUnchanged(service)],
     changes: [put(withDesiredState(stopped, 'shutdown')), ...replacement],

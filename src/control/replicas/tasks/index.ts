@@ -37,6 +37,7 @@ export {
   letsRequestsWait,
   needsExamination,
   type PreparationFailure,
+  passesOnWait,
   prepareReplacement,
   staysOnItsNode,
   withPreparation,

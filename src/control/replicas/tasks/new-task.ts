@@ -35,7 +35,7 @@ export interface NewTask {
   readonly isRestart?: boolean;
   /** The node that a rebalancing has chosen for the task, or that is prepared for it. */
   readonly moveTo?: NodeId | undefined;
-  /** See `TaskInternal.IsPlanned`. It must be false unless `letsRequestsWait` holds. */
+  /** See `TaskInternal.IsPlanned`. It must be false unless `letsRequestsWait` or `passesOnWait` holds. */
   readonly isPlanned?: boolean;
 }
 

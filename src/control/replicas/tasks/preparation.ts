@@ -24,13 +24,14 @@ import {
   type ServiceSpec,
   STACK_LABEL,
   specVersionOfSlot,
+  stackId,
   type Task,
   volumeAffinityOf,
 } from '../../../model/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
 import type { LoopContext } from '../../runtime/loop.ts';
 import { isDirty } from './dirty.ts';
-import { isKnownToRun, isLive, parseSlotKey, type SlotKey, slotRefOf } from './slot.ts';
+import { isKnownToRun, isLive, newestOf, parseSlotKey, type SlotKey, slotRefOf } from './slot.ts';
 import { replaceTask, withObservedStatus } from './write.ts';
 
 export interface PreparationFailure {
@@ -150,9 +151,30 @@ export function asUnprepared(replacement: Task, { nodeId, error }: PreparationFa
 export function letsRequestsWait(view: View, service: Service, replaced: readonly Task[] = []): boolean {
   if (isJob(service.Spec) || !hasFeatureLevel(view, LEVEL_0_7)) return false;
   if (hasHttpRoutes(service.Spec.Labels)) return true;
-  const mayHaveClients = (task: Task) =>
-    isAwaitedReplacement(task) || (task.Status.State === 'running' && !isKnownSilent(view, task));
-  return replaced.some(mayHaveClients) && isBehindRoutes(view, service);
+  return isBehindRoutes(view, service) && mayHaveClients(view, service, replaced);
+}
+
+function mayHaveClients(view: View, service: Service, replaced: readonly Task[]): boolean {
+  if (isSoleDatabase(service.Spec) || replaced.some(isAwaitedReplacement)) return true;
+  const running = replaced.filter(({ Status }) => Status.State === 'running');
+  if (running.length > 0) return running.some((task) => !isKnownSilent(view, task));
+  // A rollback replaces a task that has crashed, which cannot be examined. The task before that one was.
+  const examined = [...view.tasksOfService(service.ID)].filter(
+    ({ Internal }) => Internal.Preparation?.State === 'done',
+  );
+  const preparation = newestOf(examined)?.Internal.Preparation;
+  return preparation?.State === 'done' && preparation.IsSilent !== true;
+}
+
+/**
+ * Reports whether requests that wait for a task go on to wait for its replacement. They do during a release, which ends with
+ * a working task or with a rollback. Afterward, a task that keeps failing is an outage.
+ */
+export function passesOnWait(view: View, service: Service, task: Task): boolean {
+  if (!isAwaitedReplacement(task)) return false;
+  const stack = view.get('stack', stackId(service.Spec.Labels?.[STACK_LABEL] ?? ''));
+  const update = service.UpdateStatus?.State;
+  return stack?.Deployment.Phase === 'rollout' || update === 'updating' || update === 'rollback_started';
 }
 
 /** Reports whether a replicated service has no other replica to stand in while its task is replaced. */

@@ -109,11 +109,13 @@ export function replaceSlot(
     const viable = live.filter((task) => !isTerminal(task.Status.State));
     const retained = newestReady(viable) ?? newestOf(viable.filter(isRunning)) ?? newestOf(viable);
     const others = viable.filter((task) => task !== retained);
+    // In a rollback, the slot may have no task that serves meanwhile.
+    const isPlanned = newestReady(viable) === undefined && letsRequestsWait(view, service, live);
     return {
       preconditions: [specUnchanged(service), ...others.map(taskUnchanged)],
       changes: [
         ...others.map((task) => put(withDesiredState(task, 'shutdown'))),
-        createTask(service, { slotRef, byUpdate: true }, context),
+        createTask(service, { slotRef, byUpdate: true, isPlanned }, context),
       ],
     };
   }

@@ -12,6 +12,7 @@ import {
   newestOf,
   PENDING_MESSAGE,
   parseSlotKey,
+  passesOnWait,
   put,
   replaceTask,
   type SlotKey,
@@ -127,8 +128,9 @@ function decideSlot(view: View, key: SlotKey, hold: VolumeHold, context: LoopCon
     isInCurrentIteration(service, newest) && (!isAssigned(newest) || shouldRestart(view, service, newest));
   const isFinal = isJob(service.Spec) && !mayRepeatJob();
   const startDelay = startDelayFor(view, newest, context.now, 0);
-  // Of all holds, only those of a move and an upgrade stop tasks in order.
-  const isPlanned = hold.Spec.StopsInOrder === true && letsRequestsWait(view, service, active);
+  // Only the holds of a move, an upgrade and a rollback have one of these options.
+  const isPlannedChange = hold.Spec.StopsInOrder ?? hold.Spec.UpdatesTasks;
+  const isPlanned = isPlannedChange ? letsRequestsWait(view, service, active) : passesOnWait(view, service, newest);
   const replacement = { slotRef, startDelay, isPlanned };
   const replacements = hasReplacement || isFinal ? [] : [createTask(service, replacement, context)];
   const shutdowns = active.map((task) => put(withDesiredState(task, 'shutdown')));

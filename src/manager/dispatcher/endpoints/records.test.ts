@@ -1,6 +1,7 @@
 // @slow
 
 import { describe, expect, test } from 'vitest';
+import type { ImageBehavior } from '../../../../test/support/control/agents.ts';
 import { ComposeWorld, POSTGRES } from '../../../../test/support/control/compose-world.ts';
 import { node, setUp } from '../../../../test/support/manager/dispatcher.ts';
 import { type EndpointRecord, equalCanonical, type NetworkId, type Node } from '../../../model/index.ts';
@@ -76,6 +77,46 @@ test('the requests of a site wait for a database that has only a Unix socket', (
   const states = followWaiting(world);
   world.up({ db: { ...stored, image: 'app:2' }, web: routed('shop.test') });
   expect(states).toEqual([false, true, false]);
+});
+
+test('the requests of a site wait until the nodes have acknowledged the new task of its database', () => {
+  const world = new ComposeWorld({ db: POSTGRES });
+  world.up({ db: stored, web: routed('shop.test') });
+  const states = followWaiting(world);
+  const [old] = world.running(world.named('db').ID);
+  world.agents.acknowledgmentMs = 9_000;
+  world.startRestart('db');
+  world.run(8);
+  expect(world.running(world.named('db').ID).filter(({ ID }) => ID !== old?.ID)).toHaveLength(1);
+  expect(states).toEqual([false, true]);
+  world.run(8);
+  expect(states).toEqual([false, true, false]);
+});
+
+describe.each(['stop-first', 'start-first'])('during an automatic rollback in the order %s', (order) => {
+  const deploy = { update_config: { order: 'stop-first' }, rollback_config: { order } };
+
+  function fail(behavior: ImageBehavior, oldBehavior: ImageBehavior = {}) {
+    const world = new ComposeWorld();
+    world.agents.setBehavior('cache:1', oldBehavior);
+    world.agents.setBehavior('cache:2', behavior);
+    world.up({ cache: { image: 'cache:1', deploy }, web: routed('shop.test') });
+    const states = followWaiting(world);
+    world.up({ cache: { image: 'cache:2', deploy }, web: routed('shop.test') }, { state: 'rolled-back' });
+    return states;
+  }
+
+  test('requests wait without a gap for a dependency that never became ready', () => {
+    expect(fail({ exitsAfterMs: 0, exitCode: 1 })).toEqual([false, true, false]);
+  });
+
+  test('requests wait again for a dependency that has crashed after it was ready', () => {
+    expect(fail({ exitsAfterMs: 1_000, exitCode: 1 })).toEqual([false, true, false, true, false]);
+  });
+
+  test('no request waits for a worker that listens on no port', () => {
+    expect(fail({ exitsAfterMs: 1_000, exitCode: 1, ports: [] }, { ports: [] })).toEqual([false]);
+  });
 });
 
 /** Returns a list to which each change is added of whether the requests of `web` wait for another service. */

@@ -100,6 +100,22 @@ test('a release that was never ready returns to the data from after the stop, ea
   }
 });
 
+test('requests wait without a gap from the stop of a database until its data and its version are back', () => {
+  const site = service('site', 'app:1', { Labels: { 'ruche.http.host': 'shop.test', 'ruche.http.port': '80' } });
+  const world = new DataWorld([db('db:1'), site]);
+  const { ID } = world.named('db');
+  const states = [false];
+  const apply = world.apply.bind(world);
+  world.apply = (transactions) => {
+    apply(transactions);
+    const isAwaited = [...world.view.find('task', 'awaitedIn', ID)].length > 0;
+    if (isAwaited !== states.at(-1)) states.push(isAwaited);
+  };
+  expect(world.deploy([db('unready:1'), site]).State).toBe('rolled-back');
+  expect(world.restored).toHaveLength(1);
+  expect(states).toEqual([false, true, false]);
+});
+
 test('a release whose download fails does not suggest discarding the writes of the old task', () => {
   const world = new DataWorld();
   world.agents.setBehavior('db:2', { failsToFetch: true });
