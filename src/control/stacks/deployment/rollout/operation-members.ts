@@ -8,6 +8,7 @@ import {
   type Service,
   type ServiceProgress,
   type ServiceSpec,
+  type StoredStack,
   withSkippedRun,
 } from '../../../../model/index.ts';
 import type { Change, Transaction, View } from '../../../../store/index.ts';
@@ -19,7 +20,7 @@ import { changeProgress } from '../../../services/update/index.ts';
 import { serviceRestart, serviceUpdate } from '../../../services/writes/index.ts';
 import { asRevisionService, specFor } from '../revisions/compare.ts';
 import type { Readiness } from '../revisions/readiness.ts';
-import { withReleaseCheck } from './release-checks.ts';
+import { rollbackCheckOf, withReleaseCheck } from './release-checks.ts';
 
 /**
  * Returns the services as an operation wants them, or as its rollback does. They follow the live specs, so scaling a
@@ -58,13 +59,14 @@ interface MemberWrite {
 }
 
 /** @throws {RucheError} If the service cannot be restarted or updated now. */
-export function writeMember(view: View, write: MemberWrite, context: WriteContext): Transaction {
+export function writeMember(view: View, stack: StoredStack, write: MemberWrite, context: WriteContext): Transaction {
   const { operation, entry, live, desired, isRollback } = write;
   if (isRollback) {
     // The restart that a rollback repeats may have failed, and a normal restart refuses such a service.
     const spec = entry.Action === 'update' ? desired.Spec : specFor(live, desired, 1);
     // A server that has exited with code 0 on the new content looks like a one-shot service, but the rotation has run it.
-    return updateWithoutRun(view, live, spec, context, live.Internal.SkippedRun !== undefined).transaction;
+    const { transaction } = updateWithoutRun(view, live, spec, context, live.Internal.SkippedRun !== undefined);
+    return withService(transaction, (service) => withReleaseCheck(service, rollbackCheckOf(view, stack, spec)));
   }
   const { transaction } =
     entry.Action === 'update'

@@ -136,7 +136,7 @@ test('a first release that responds with errors only gets a warning', () => {
   expect(world.record.Notes).toEqual(['Warning: shop_web: GET a.test/ fails: HTTP status 500.']);
 });
 
-test('the check of new tasks is gone after the release, and a rollback has none', () => {
+test('the check of new tasks is gone after the release, and cannot fail a rollback', () => {
   const world = running(service('db', 'db:1'));
   world.start([service('db', 'db:2')]);
   world.run(0.2);
@@ -145,6 +145,17 @@ test('the check of new tasks is gone after the release, and a rollback has none'
   expect(world.named('db').Internal.ReleaseCheck).toBeUndefined();
   world.agents.setBehavior('db:1', { exposes: [3306], ports: [] });
   expect(world.rollBack().State).toBe('succeeded');
+});
+
+test('the task of an automatic rollback is not ready before it listens, and its check ends', () => {
+  const world = running(service('db', 'db:1'));
+  world.agents.setBehavior('db:2', { exitsAfterMs: 0, exitCode: 1 });
+  world.start([service('db', 'db:2')]);
+  const listeners = new Set<string | undefined>();
+  const { State } = world.finish(() => listeners.add(world.named('db').Internal.ReleaseCheck?.Listener));
+  expect(State).toBe('rolled-back');
+  expect(listeners).toContain('briefly');
+  expect(world.named('db').Internal.ReleaseCheck).toBeUndefined();
 });
 
 test('a server with other options is not ready before it listens, but need not do so', () => {

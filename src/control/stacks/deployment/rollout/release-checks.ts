@@ -8,14 +8,18 @@ import {
   advise,
   type Explanation,
   equalCanonical,
+  hasFeatureLevel,
+  LEVEL_0_7,
   type ReleaseCheck,
   type Service,
   type ServiceProgress,
+  type ServiceSpec,
   type StoredStack,
 } from '../../../../model/index.ts';
 import type { Transaction, View } from '../../../../store/index.ts';
 import { isLive, isOutdated } from '../../../replicas/tasks/index.ts';
 import { putIfUnchanged } from '../../../runtime/writes.ts';
+import { readinessCheckOf } from '../comparison/baseline.ts';
 import { latestRecord } from '../revisions/lookup.ts';
 import { upgradedSince } from '../revisions/upgraded-data.ts';
 import {
@@ -31,6 +35,17 @@ import { withActiveProgress, withDeployment, withState } from './progress.ts';
 export function withReleaseCheck(service: Service, check: ReleaseCheck | undefined): Service {
   const { ReleaseCheck: _earlier, ...internal } = service.Internal;
   return { ...service, Internal: { ...internal, ...(check && { ReleaseCheck: check }) } };
+}
+
+/**
+ * Returns the check for the tasks of a rollback. Requests that wait for a server must not continue before it listens, but
+ * this check passes after a while in any case, so it cannot fail the rollback.
+ */
+export function rollbackCheckOf(view: View, stack: StoredStack, spec: ServiceSpec): ReleaseCheck | undefined {
+  const baseline = stack.Deployment.Services.find(({ Name }) => Name === spec.Name)?.Baseline;
+  const { Listener, Ports } = readinessCheckOf(baseline, spec, []) ?? {};
+  const wasListening = Listener !== undefined || Ports !== undefined;
+  return wasListening && hasFeatureLevel(view, LEVEL_0_7) ? { Listener: 'briefly' } : undefined;
 }
 
 /**

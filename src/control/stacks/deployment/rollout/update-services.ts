@@ -36,7 +36,7 @@ import {
   withProgressTime,
   withState,
 } from './progress.ts';
-import { applyVerdict, checkRelaxation } from './release-checks.ts';
+import { applyVerdict, checkRelaxation, rollbackCheckOf } from './release-checks.ts';
 import { removesBeforeVerdict } from './removal-monitor.ts';
 import {
   desiredOf,
@@ -187,13 +187,15 @@ export class RolloutStep {
     const member = live.get(entry.Name);
     if (stack.Operation !== undefined && member !== undefined) {
       const write = { operation: stack.Operation, entry, live: member, desired, isRollback };
-      this.#batch.add(writeMember(view, write, this.#context));
+      this.#batch.add(writeMember(view, stack, write, this.#context));
       this.#set(entry);
       return;
     }
     const restarts = entry.Action === 'restart';
     const specs = Array.from(this.#state.desired.values(), ({ Spec }) => Spec);
-    const check = isRollback ? undefined : readinessCheckOf(entry.Baseline, desired.Spec, specs);
+    const check = isRollback
+      ? rollbackCheckOf(view, stack, desired.Spec)
+      : readinessCheckOf(entry.Baseline, desired.Spec, specs);
     const request = {
       live: live.get(entry.Name),
       desired,
