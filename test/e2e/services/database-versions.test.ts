@@ -95,10 +95,11 @@ describe('the version of the data', {
 
   test('stays after a canceled upgrade, and the command returns once the old server accepts connections', async () => {
     await query(SLOW_TABLE);
+    const snapshot = (await ruche('volume snapshot ls shop_db')).match(/^s[0-9a-f]{7}/gm)?.at(-1);
     await deploy(NEW, [...upgrade, '--detach']);
     const isCopying = async () => (await ruche('volume history --json')).includes('"upgrading"');
     await waitFor('the data is being copied', isCopying, OPERATION_TIMEOUT_MS);
-    for (const command of ['scale --yes shop_db=0', 'volume restore --yes shop_data --snapshot latest'])
+    for (const command of ['scale --yes shop_db=0', `volume restore --yes --snapshot ${snapshot}`])
       await expect(ruche(command)).rejects.toThrow(/upgrade.*wait for .*ruche stack cancel shop/s);
     await ruche('stack cancel shop');
     expect(await state()).toBe('15|seeded');
