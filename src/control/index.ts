@@ -259,6 +259,7 @@ export {
   type AttachmentRequest,
   attach,
   availableManagers,
+  awaitsCallers,
   awaitsPreStop,
   checkedPorts,
   describeAttachment,

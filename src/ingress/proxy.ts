@@ -405,7 +405,8 @@ export class IngressProxy {
     const isGone = (backend: string) => !plan.routing.backends.some(({ name }) => name === backend);
     await worker.waiting.retain(waiting, (backend) => this.#awaitsReload(worker, plan) && isGone(backend));
     await worker.versions.retain(versions);
-    if (await worker.waiting.put(waiting)) await sleep(this.#options.clock, LAST_REQUESTS_MS);
+    const held = await worker.waiting.put(waiting);
+    if (held.length > 0) await sleep(this.#options.clock, LAST_REQUESTS_MS);
     const awaitsReload = this.#awaitsReload(worker, plan);
     for (const surplus of worker.servers.surplus(plan)) {
       // The reload may give the requests of this backend to another one. Its tasks run until `applied` resolves.
@@ -413,6 +414,8 @@ export class IngressProxy {
       await worker.servers.disable(surplus);
       this.#drains.add(surplus.backend, surplus.server);
     }
+    for (const backend of held)
+      for (const server of worker.servers.enabledIn(backend)) this.#drains.add(backend, server, { isHeld: true });
   }
 
   #isCurrent({ configuration, servers }: Worker, plan: ProxyPlan): boolean {

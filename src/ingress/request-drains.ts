@@ -23,13 +23,15 @@ interface Drain {
   readonly backend: string;
   readonly server: string;
   readonly startedAt: Instant;
+  /** The server stays in service, but its new requests wait for a dependency that the earlier ones may still call. */
+  readonly isHeld: boolean;
   /** Whether the last listing showed only responses that may never end. */
   hasOnlyStreams?: boolean;
   /** Set while the drain delays the acknowledgment. */
   delay: PromiseWithResolvers<void> | undefined;
 }
 
-/** Follows the requests that disabled servers are still working on, in the current worker and in the old ones. */
+/** Follows the requests that disabled or held servers are still working on, in the current worker and in the old ones. */
 export class RequestDrains {
   readonly #haproxy: Haproxy;
   readonly #clock: Clock;
@@ -48,7 +50,7 @@ export class RequestDrains {
   /** See `ProxyReport.BusyTasks`. */
   get busyTasks(): readonly TaskId[] {
     const now = this.#clock.now();
-    const long = [...this.#drains].filter(({ startedAt }) => now >= startedAt + REPORT_AFTER_MS);
+    const long = [...this.#drains].filter(({ startedAt, isHeld }) => !isHeld && now >= startedAt + REPORT_AFTER_MS);
     // The name of a server is the ID of its task.
     return [...new Set(long.map(({ server }) => server as TaskId))].slice(0, MAX_BUSY_TASKS);
   }
@@ -61,8 +63,8 @@ export class RequestDrains {
     return this.busyTasks.filter((id) => !withRequests.has(id));
   }
 
-  add(backend: string, server: string): void {
-    this.#drains.add({ backend, server, startedAt: this.#clock.now(), delay: Promise.withResolvers() });
+  add(backend: string, server: string, { isHeld = false } = {}): void {
+    this.#drains.add({ backend, server, isHeld, startedAt: this.#clock.now(), delay: Promise.withResolvers() });
   }
 
   /** Resolves when the drains that have started so far allow an acknowledgment. Only `check` and `clear` cause that. */
@@ -73,8 +75,10 @@ export class RequestDrains {
   /** Ends the drains of the servers that have no request in progress, or that are in service again. */
   async check(servers: WorkerServers): Promise<void> {
     for (const drain of this.#drains) {
-      if (servers.isEnabled(drain.backend, drain.server)) this.#end(drain);
-      else if (this.#clock.now() >= drain.startedAt + ACK_DELAY_MS) this.#endDelay(drain);
+      const isLate = this.#clock.now() >= drain.startedAt + ACK_DELAY_MS;
+      if (drain.isHeld ? isLate || drain.hasOnlyStreams : servers.isEnabled(drain.backend, drain.server))
+        this.#end(drain);
+      else if (isLate) this.#endDelay(drain);
     }
     if (this.#drains.size === 0) return;
     const { oldWorkers } = await this.#haproxy.processes();

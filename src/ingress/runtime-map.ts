@@ -26,15 +26,15 @@ export class RuntimeMap {
     return new RuntimeMap(haproxy, path, new Map(Array.from(lines, ([, key = '', value = '']) => [key, value])));
   }
 
-  /** Adds or changes entries, in their order. Returns whether any was new. */
-  async put(entries: MapEntries): Promise<boolean> {
-    const size = this.#entries.size;
+  /** Adds or changes entries, in their order. Returns the keys of the new ones. */
+  async put(entries: MapEntries): Promise<string[]> {
+    const added = [...entries.keys()].filter((key) => !this.#entries.has(key));
     for (const [key, value] of entries) {
       if (this.#entries.get(key) === value) continue;
       await this.#change(`${this.#entries.has(key) ? 'set' : 'add'} map ${this.#path} ${key} ${value}`);
       this.#entries.set(key, value);
     }
-    return this.#entries.size > size;
+    return added;
   }
 
   /** Deletes all other entries, except for those that `isKept` selects. */

@@ -79,9 +79,9 @@ export class WorkerServers {
     const planned = new Map(routing.backends.map((each) => [each.name, namesOf(serversOfBackend(servers, each))]));
     // A backend that the next reload will remove keeps the tasks that still serve.
     const serving = namesOf([...servers.values()].flat());
-    return [...this.#backends].flatMap(([backend, current]) => {
+    return [...this.#backends.keys()].flatMap((backend) => {
       const wanted = planned.get(backend) ?? serving;
-      const enabled = [...current].flatMap(([server, { isEnabled }]) => (isEnabled ? server : []));
+      const enabled = this.enabledIn(backend);
       const unwanted = enabled.filter((server) => !wanted.has(server));
       return unwanted.map((server) => ({ backend, server, emptiesBackend: unwanted.length === enabled.length }));
     });
@@ -94,6 +94,11 @@ export class WorkerServers {
       .filter(([backend]) => !planned.has(backend))
       .flatMap(([backend, current]) => Array.from(current.keys(), (server) => ({ backend, server })));
     return [...this.surplus(plan), ...withoutBackend];
+  }
+
+  /** Returns the servers of a backend that receive requests. */
+  enabledIn(backend: string): string[] {
+    return [...(this.#backends.get(backend) ?? [])].flatMap(([server, { isEnabled }]) => (isEnabled ? server : []));
   }
 
   /** Reports whether a server receives requests. */

@@ -56,6 +56,7 @@ const internalSamples: OptionalFields<TaskInternal> = {
   HasStandby: true,
   Preparation: { State: 'fetching', SpecVersion: 2, Since: 10, NodeID: nodeId },
   IsPlanned: true,
+  AwaitsCallers: true,
   VolumeNotice: {
     Kind: 'moved',
     ServiceName: 'web',

@@ -64,7 +64,7 @@ export function internalRow(internal: TaskInternal, Revision: number, AppliedAt:
   const readiness = internal.FirstUnreadyAt ?? internal.LastUnreadyAt ?? internal.ReadyAgainAt ?? internal.IsPrimary;
   const data = internal.VolumeNotice ?? internal.Volumes ?? internal.Hostname;
   const failover = internal.LeaseGrant ?? internal.HasStandby;
-  const replacement = internal.Preparation ?? internal.IsPlanned;
+  const replacement = internal.Preparation ?? internal.IsPlanned ?? internal.AwaitsCallers;
   if ((deadline ?? origin ?? readiness ?? HasSlot ?? Attachment ?? data ?? failover ?? replacement) !== undefined)
     return { ...internal, Revision, AppliedAt };
   return RanSince === undefined ? { Revision, SpecVersion, AppliedAt } : { Revision, SpecVersion, AppliedAt, RanSince };

@@ -196,6 +196,7 @@ export const objects: { readonly [T in WritableTable]: WithFullInternal<Tables[T
       HasStandby: true,
       Preparation: { State: 'fetching', SpecVersion: 2, Since: 10, NodeID: nodeId },
       IsPlanned: true,
+      AwaitsCallers: true,
       LastUnreadyAt: 8,
       StartAt: NOW,
       StartAfter: taskId,

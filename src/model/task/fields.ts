@@ -12,7 +12,11 @@ const taskLevels: FieldLevels<Task> = {};
 
 const statusLevels: FieldLevels<TaskStatus> = {};
 
-const internalLevels: FieldLevels<TaskInternal> = { Preparation: LEVEL_0_7, IsPlanned: LEVEL_0_7 };
+const internalLevels: FieldLevels<TaskInternal> = {
+  Preparation: LEVEL_0_7,
+  IsPlanned: LEVEL_0_7,
+  AwaitsCallers: LEVEL_0_7,
+};
 
 /** Yields the fields of a task that need a feature level. */
 export function* taskFeatures(task: Task): Generator<Feature> {

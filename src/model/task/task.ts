@@ -196,6 +196,8 @@ export interface TaskInternal extends InternalMeta {
    * removes it once the task runs, and the nodes on its networks have acknowledged that.
    */
   readonly IsPlanned?: true;
+  /** Set on the task that such a one replaces, if requests to other services may call it. Read it with `awaitsCallers`. */
+  readonly AwaitsCallers?: true;
 }
 
 /** One attempt to run a slot's container. Its spec is `templates[ServiceID, Internal.SpecVersion]`. */

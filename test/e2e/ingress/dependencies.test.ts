@@ -19,8 +19,9 @@ STOPSIGNAL SIGKILL
 CMD ["httpd", "-f", "-h", "/www"]
 `;
 
-/** The page fails unless the API responds. */
+/** The page fails unless the API responds. It calls that late, so a request is in progress when the API is replaced. */
 const PAGE = `#!/bin/sh
+[ -z "$API" ] || sleep 0.5
 [ -z "$API" ] || wget -q -O /dev/null "$API" || echo 'Status: 500 No API'
 printf 'Content-Type: text/plain\\r\\n\\r\\nok'
 `;

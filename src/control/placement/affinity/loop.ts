@@ -10,6 +10,7 @@ import {
 import type { Changed, Transaction, View } from '../../../store/index.ts';
 import { stopByChoice } from '../../replicas/budget/index.ts';
 import {
+  asReplaced,
   createTask,
   isKnownToRun,
   isLive,
@@ -23,7 +24,6 @@ import {
   specUnchanged,
   startDelayFor,
   taskUnchanged,
-  withDesiredState,
 } from '../../replicas/tasks/index.ts';
 import { Dependents } from '../../runtime/dependents.ts';
 import { keyedLoop } from '../../runtime/keyed-loop.ts';
@@ -178,7 +178,7 @@ function replace(view: View, { service, task }: Violation, context: LoopContext)
     : [createTask(service, { slotRef: slotRefOf(task), startDelay, isPlanned }, context)];
   return {
     preconditions: [taskUnchanged(task), specUnchanged(service)],
-    changes: [put(withDesiredState(task, 'shutdown')), ...replacement],
+    changes: [put(asReplaced(view, service, task, isPlanned)), ...replacement],
   };
 }
 

@@ -3,6 +3,7 @@ import { rebuildsVolumes, type Service, type Task, type VolumeNotice } from '../
 import type { Precondition, View } from '../../../store/index.ts';
 import { jobsToRepeat } from '../../replicas/state/index.ts';
 import {
+  asReplaced,
   asUnprepared,
   isDirty,
   letsRequestsWait,
@@ -13,7 +14,6 @@ import {
   replaceTask,
   specUnchanged,
   taskUnchanged,
-  withDesiredState,
   withPreparation,
 } from '../../replicas/tasks/index.ts';
 import type { LoopContext } from '../../runtime/loop.ts';
@@ -96,8 +96,9 @@ function stopPredecessors(
     return { transactions: [allOf([rejection, replaceTask(old, withPreparation(old, undefined))])] };
   }
   const noted = withNotice(task, noticeOf('stop-first', view, service, plan));
-  const replacement = letsRequestsWait(view, service, plan.tasks) ? asPlanned(noted) : noted;
-  const changes = [put(replacement), ...plan.tasks.map((each) => put(withDesiredState(each, 'shutdown')))];
+  const isPlanned = letsRequestsWait(view, service, plan.tasks);
+  const stopped = plan.tasks.map((each) => put(asReplaced(view, service, each, isPlanned)));
+  const changes = [put(isPlanned ? asPlanned(noted) : noted), ...stopped];
   return { transactions: [{ preconditions: [taskUnchanged(task), ...plan.tasks.map(taskUnchanged)], changes }] };
 }
 

@@ -1,3 +1,3 @@
-/** Ends the wait of requests for a new task once the nodes of its callers know it. */
+/** Orders the start and the end of the wait for a dependency with the acknowledgments of the nodes. */
 
 export { announcementJob, type WaitForNetworks } from './job.ts';

@@ -19,6 +19,7 @@ import { AvailabilityBudget, BUDGET_POLL_MS, stopByChoice } from '../budget/inde
 import { evictionTime } from '../eviction-pause/index.ts';
 import { ranWithoutDependency } from '../state/index.ts';
 import {
+  asReplaced,
   blockingConditions,
   cachedToleratedConditions,
   canMigrateStartFirst,
@@ -213,7 +214,7 @@ function replace(
   return {
     preconditions: [taskUnchanged(task), specUnchanged(service)],
     changes: [
-      put(withDesiredState(task, 'shutdown')),
+      put(asReplaced(view, service, task, isPlanned)),
       createTask(service, { slotRef: slotRefOf(task), startDelay: delay, isRestart, moveTo, isPlanned }, context),
     ],
   };

@@ -5,6 +5,7 @@
  * creation is conditional on the service's version.
  */
 export { type AttachmentRequest, attach, describeAttachment, detach, requireAttachable } from './attachment.ts';
+export { asReplaced, awaitsCallers } from './callers.ts';
 export {
   blockingConditions,
   type ConditionNeeds,

@@ -12,6 +12,7 @@ import type { Transaction, View } from '../../../store/index.ts';
 import { freesAddressForTask, networkExhaustedReason } from '../../network/allocator/index.ts';
 import { fitsOnNode } from '../../placement/scheduler/index.ts';
 import {
+  asReplaced,
   asUnprepared,
   createTask,
   extraDrainMs,
@@ -171,7 +172,7 @@ function stopFirst(
   return {
     preconditions: [specUnchanged(service), taskUnchanged(blocked), ...old.map(taskUnchanged)],
     changes: [
-      ...old.map((task) => put(withDesiredState(task, 'shutdown'))),
+      ...old.map((task) => put(asReplaced(view, service, task, isPlanned))),
       put(withDesiredState(withObservedStatus(blocked, status, context), byUpdate ? 'shutdown' : 'remove')),
       createTask(service, { slotRef: slotRefOf(blocked), startDelay, byUpdate, isRestart, isPlanned }, context),
     ],

@@ -11,6 +11,7 @@ import {
 } from '../../../model/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
 import {
+  asReplaced,
   asUnprepared,
   createTask,
   isKnownSilent,
@@ -124,7 +125,7 @@ export function replaceSlot(
   return {
     preconditions: [specUnchanged(service), ...live.map(taskUnchanged)],
     changes: [
-      ...live.map((task) => put(withDesiredState(task, 'shutdown'))),
+      ...live.map((task) => put(asReplaced(view, service, task, isPlanned))),
       createTask(service, { slotRef, startDelay, byUpdate: true, moveTo, isPlanned }, context),
     ],
   };

@@ -2,6 +2,7 @@ import { isJob, isTerminal, STACK_LABEL, stackId, type Task, type VolumeHold } f
 import type { Transaction, View } from '../../../store/index.ts';
 import { dependentsOf } from '../../replicas/state/index.ts';
 import {
+  asReplaced,
   createTask,
   isAssigned,
   isDirty,
@@ -22,7 +23,6 @@ import {
   startDelayFor,
   tasksInSlot,
   taskUnchanged,
-  withDesiredState,
   withObservedStatus,
 } from '../../replicas/tasks/index.ts';
 import { keyedLoop } from '../../runtime/keyed-loop.ts';
@@ -133,7 +133,7 @@ function decideSlot(view: View, key: SlotKey, hold: VolumeHold, context: LoopCon
   const isPlanned = isPlannedChange ? letsRequestsWait(view, service, active) : passesOnWait(view, service, newest);
   const replacement = { slotRef, startDelay, isPlanned };
   const replacements = hasReplacement || isFinal ? [] : [createTask(service, replacement, context)];
-  const shutdowns = active.map((task) => put(withDesiredState(task, 'shutdown')));
+  const shutdowns = active.map((task) => put(asReplaced(view, service, task, isPlanned)));
   const preconditions = [specUnchanged(service), ...live.map(taskUnchanged)];
   return { transactions: [{ preconditions, changes: [...shutdowns, ...replacements] }] };
 }

@@ -1,5 +1,5 @@
 import type { Cancel, Instant } from '../../../base/index.ts';
-import { awaitsPreStop, currentOperationOf } from '../../../control/index.ts';
+import { awaitsCallers, awaitsPreStop, currentOperationOf } from '../../../control/index.ts';
 import { compareStates, isTerminal, type NetworkId, type Node, type NodeId, type Task } from '../../../model/index.ts';
 import { type NetworksChange, type RemoteManager, rpcError } from '../../../rpc/index.ts';
 import type { View } from '../../../store/index.ts';
@@ -289,5 +289,5 @@ function mayBeRunning(node: Node): boolean {
 }
 
 function shouldStop(view: View, task: Task): boolean {
-  return compareStates(task.DesiredState, 'complete') > 0 && !awaitsPreStop(view, task);
+  return compareStates(task.DesiredState, 'complete') > 0 && !awaitsPreStop(view, task) && !awaitsCallers(task);
 }

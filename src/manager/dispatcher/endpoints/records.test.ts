@@ -5,7 +5,7 @@ import type { ImageBehavior } from '../../../../test/support/control/agents.ts';
 import { ComposeWorld, POSTGRES } from '../../../../test/support/control/compose-world.ts';
 import { node, setUp } from '../../../../test/support/manager/dispatcher.ts';
 import { type EndpointRecord, equalCanonical, type NetworkId, type Node } from '../../../model/index.ts';
-import { changedNodeRecords, findIngressId, nodeRecords, serviceRecords } from './records.ts';
+import { changedNodeRecords, findIngressId, nodeRecords, serviceRecords, taskRecords } from './records.ts';
 
 const attachment = (network: string, last: number) => ({
   Network: network as NetworkId,
@@ -91,6 +91,22 @@ test('the requests of a site wait until the nodes have acknowledged the new task
   expect(states).toEqual([false, true]);
   world.run(8);
   expect(states).toEqual([false, true, false]);
+});
+
+test('a database stays in service until the proxies have acknowledged the wait for its replacement', () => {
+  const world = new ComposeWorld({ db: POSTGRES });
+  world.up({ db: stored, web: routed('shop.test') });
+  const states = followWaiting(world);
+  const [{ ID } = expect.unreachable()] = world.running(world.named('db').ID);
+  const recordsOfOld = () => taskRecords(world.view, world.view.get('task', ID) ?? expect.unreachable());
+  world.agents.setBehavior('app:1', { stopMs: 20_000 });
+  world.agents.acknowledgmentMs = 9_000;
+  world.startRestart('db');
+  world.run(8);
+  expect(states).toEqual([false, true]);
+  expect(recordsOfOld()).toMatchObject([{ IsServing: true }]);
+  world.run(8);
+  expect(recordsOfOld()).toMatchObject([{ IsServing: false }]);
 });
 
 describe.each(['stop-first', 'start-first'])('during an automatic rollback in the order %s', (order) => {

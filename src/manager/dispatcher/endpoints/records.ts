@@ -1,5 +1,6 @@
 import { fnv1a64, RucheError } from '../../../base/index.ts';
 import {
+  awaitsCallers,
   awaitsPreStop,
   calleesInStack,
   checkedPorts,
@@ -258,7 +259,7 @@ export function taskRecords(view: View, task: Task): readonly EndpointRecord[] {
 }
 
 function isWithdrawn(view: View, task: Task): boolean {
-  return task.DesiredState !== 'running' && !awaitsPreStop(view, task);
+  return task.DesiredState !== 'running' && !awaitsPreStop(view, task) && !awaitsCallers(task);
 }
 
 function memberRole(view: View, task: Task): TaskInNetwork['Role'] {
