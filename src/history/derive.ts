@@ -11,6 +11,7 @@ import {
 import { stackOf, stackOfTask, timeOfDay } from '../control/index.ts';
 import {
   type Clone,
+  commandFailure,
   conditionsOf,
   conditionTraits,
   describeKill,
@@ -114,7 +115,7 @@ function describeDrill(before: Clone | undefined, { Spec, Status }: Clone): Deta
   const { State, StartedAt, EndedAt, Message, Results } = Status;
   if (Spec.Purpose !== 'drill' || EndedAt === undefined || before?.Status.EndedAt !== undefined) return [];
   const outputs = Results.flatMap(({ Service, Output }) =>
-    Output.length === 0 ? [] : `${Service}: ${Output.join(' ')}`,
+    Output.length === 0 ? [] : commandFailure('drill', [Service], Output.join(' ')),
   );
   const parts = [`${describeDrilledBackup(Status)}, after ${formatMs(EndedAt - StartedAt)}`, Message ?? [], ...outputs];
   const otherSeverity = State === 'failed' ? 'error' : 'warning';

@@ -5,6 +5,7 @@ import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { type AccessApi, inStack, startAccessApi } from '../../../test/support/access.ts';
 import { commandFailure, isInProgress, SERVICE_ID_LABEL, withoutCommandOutput } from '../../model/index.ts';
 import { commit, requireManager } from '../manager/manager-access.ts';
+import { withoutQuotes } from './viewer-redaction.ts';
 
 const MARKER = 'swordfish';
 const ERRORS = [
@@ -19,6 +20,17 @@ test('cuts off every output of a command, whatever it says', async () => {
     expect(withoutCommandOutput(message)).toMatch(/^shop_db: the \w* ?command exited with code 1$/);
   });
   await fc.assert(check, { seed: 1, numRuns: 100 });
+});
+
+test('only an operator of its stack gets the output of a drill', () => {
+  const clone = { Stack: 'shop', Results: [{ Service: 'shop_db', Output: [MARKER] }] };
+  const entry = { Stack: 'shop', Message: `after 3s; ${commandFailure('drill', ['shop_db'], MARKER)}` };
+  const readAs = (operated: string) => withoutQuotes([clone, entry], undefined, (stack) => stack === operated);
+  expect(readAs('shop')).toEqual([clone, entry]);
+  expect(readAs('other')).toMatchObject([
+    { Results: [{ Output: [] }] },
+    { Message: 'after 3s; with output from shop_db' },
+  ]);
 });
 
 describe('through the API', () => {

@@ -61,7 +61,7 @@ export function withoutFreeTextLabels(value: unknown, field = ''): unknown {
 }
 
 /**
- * Copies a document of Ruche's API without the text that its messages quote, except in the parts about stacks that the user operates.
+ * Copies a document of Ruche's API without the output of commands and the text that its messages quote, except in the parts about stacks that the user operates.
  *
  * @param stack The stack that the document is about, if it is known. An object with the field `Stack` names its own.
  */
@@ -74,5 +74,8 @@ export function withoutQuotes(
   if (typeof value !== 'object' || value === null) return value;
   if (Array.isArray(value)) return value.map((item) => withoutQuotes(item, stack, operates));
   const owner = 'Stack' in value && typeof value.Stack === 'string' ? value.Stack : stack;
-  return Object.fromEntries(Object.entries(value).map(([key, child]) => [key, withoutQuotes(child, owner, operates)]));
+  const entries = Object.entries(value).map(([key, child]) => [key, withoutQuotes(child, owner, operates)]);
+  // The check of a drill prints the stack's data.
+  const hasOutput = 'Output' in value && !operates(owner);
+  return { ...Object.fromEntries(entries), ...(hasOutput && { Output: [] }) };
 }

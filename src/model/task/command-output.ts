@@ -1,5 +1,5 @@
 /**
- * The errors that end with what a command has printed in a container. Stored failures and the reports of nodes quote
+ * The messages that end with what a command has printed in a container. Stored failures and the reports of nodes quote
  * them as plain text, so the same table both writes them and finds them again. Add a wording instead of changing one.
  */
 const wordings = {
@@ -9,11 +9,12 @@ const wordings = {
   'health-timeout': (duration: string) => `Health check exceeded timeout (${duration})`,
   hook: (exitCode: string) => `the command exited with code ${exitCode}`,
   backup: (exitCode: string) => `the backup command exited with code ${exitCode}`,
+  drill: (service: string) => `with output from ${service}`,
   restore: (exitCode: string) => `the restore command exited with code ${exitCode}`,
 };
 type Kind = keyof typeof wordings;
 
-/** Describes a failed command, followed by its output if it has any. The details cannot contain any of `:,;`. */
+/** Describes how a command has ended, followed by its output if it has any. The details cannot contain any of `:,;`. */
 export function commandFailure<K extends Kind>(
   kind: K,
   details: Parameters<(typeof wordings)[K]>,
