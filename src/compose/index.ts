@@ -18,6 +18,7 @@ export {
   problemsOf,
   type UntrustedValue,
 } from './diagnostics.ts';
+export { stackError } from './errors.ts';
 export { type FileInfo, type MemoryFile, memoryFiles, type ProjectFiles } from './files.ts';
 export {
   identifyProject,
@@ -30,6 +31,7 @@ export {
   traceVariables,
 } from './load/project.ts';
 export type { ClusterValue, KeptVariableFiles, VariableSource, VariableUsage } from './load/variables.ts';
+export { namesResultOf } from './translate/built-images.ts';
 export { serviceNameOf } from './translate/names.ts';
 export { asPreview } from './translate/preview.ts';
 export { directoryVolumeName, mountedFileName } from './translate/relative-mounts.ts';

@@ -1,14 +1,8 @@
 /** Decides which images a stack needs, and for which platforms. */
 
-import type { Stack, StackBuild, StackService } from '../../compose/index.ts';
+import { namesResultOf, type Stack, type StackBuild, type StackService } from '../../compose/index.ts';
 import { hostPlatform, parsePlatform, platformName } from '../../images/index.ts';
-import {
-  imageReferenceOf,
-  matchesConstraints,
-  type Node,
-  normalImageTag,
-  parseConstraints,
-} from '../../model/index.ts';
+import { matchesConstraints, type Node, normalImageTag, parseConstraints } from '../../model/index.ts';
 import { deployBuildError } from './errors.ts';
 
 /** A node as `GET /nodes` returns it. */
@@ -59,11 +53,11 @@ export function targetsOf(stack: Stack, nodes: readonly ListedNode[]): Target[] 
         reject(key, build, `${owner} builds a different image as ${name}; give each its own name`);
       owners.set(name, key);
     }
-    const services = stack.services.filter((service) => {
-      const image = imageReferenceOf(service.spec);
-      if (service.build !== undefined) return group.some((each) => each.key === service.key);
-      return !image.includes('@') && normalNames.has(normalImageTag(image));
-    });
+    const services = stack.services.filter((service) =>
+      group.some((each) =>
+        service.build === undefined ? namesResultOf(service, each.build) : each.key === service.key,
+      ),
+    );
     const platforms = services.flatMap((service) => platformsFor(service, build, nodes));
     targets.push({ key, build, names, services, platforms: [...new Set(platforms)].sort() });
   }

@@ -1217,6 +1217,19 @@ test('setting or removing a variable replaces the value of a shell, and only dep
   expect(await webEnvironment()).toEqual(['MODE=dev']);
 });
 
+test('the removal of a value that overrides the local .env needs a checkout, also with --yes', async () => {
+  write('laptop', { 'compose.yaml': 'name: site\nservices: {web: {image: busybox, environment: [MODE, EXTRA]}}' });
+  const cwd = vi.spyOn(process, 'cwd').mockReturnValue(join(root, 'laptop'));
+  onTestFinished(() => cwd.mockRestore());
+  await deploy('laptop');
+  await applyVariables('MODE=other', 'EXTRA=1');
+  await env('rm', '--deploy', '--detach', '--yes', 'EXTRA');
+  await finish();
+  await expect(env('rm', '--deploy', '--detach', '--yes', 'MODE')).rejects.toThrow('your .env has a value for MODE');
+  await deploy('laptop', '--yes');
+  expect(await webEnvironment()).toEqual(['EXTRA', 'MODE=production']);
+});
+
 async function deployWebAndDb(): Promise<void> {
   const web = `{image: busybox, environment: [MODE, REGION], command: [sleep, "\${SECONDS:-1000}"], depends_on: [db]}`;
   write('laptop', { 'compose.yaml': `services: {web: ${web}, db: {image: busybox}}` });

@@ -16,6 +16,7 @@ import { stackError } from '../errors.ts';
 import { type MemoryFile, memoryFiles } from '../files.ts';
 import { loadProject, loadVariableFile, type Project } from '../load/project.ts';
 import { own } from '../records.ts';
+import { namesResultOf } from '../translate/built-images.ts';
 import { stackRequestOf } from '../translate/request.ts';
 import type { Stack, StackPayload, StackService } from '../translate/stack.ts';
 import type { CheckoutFlags } from './project-inputs.ts';
@@ -154,8 +155,10 @@ function withPinnedImages(stack: Stack): Stack {
 
 function withKeptInputs(inputs: StoredInputs, stack: Stack): Stack {
   const entryOf = ({ spec }: StackService) => own(inputs.stored.Services ?? {}, spec.Name ?? '');
+  const builds = stack.services.flatMap((service) => (entryOf(service)?.Build ? (service.build ?? []) : []));
   const services = stack.services.map((service) => {
-    const withImage = withKeptImage(inputs, service, entryOf(service));
+    const needsBuild = service.build !== undefined || builds.some((build) => namesResultOf(service, build));
+    const withImage = needsBuild ? withKeptImage(inputs, service, entryOf(service)) : service;
     const complete = withKeptDirectories(inputs, withImage, entryOf(service));
     if (JSON.stringify(complete.spec).includes(WITHHELD_VALUE)) throw withheldValue(inputs, service.key);
     return complete;
@@ -184,8 +187,7 @@ function withheldValue({ stored }: StoredInputs, subject: string) {
 function withKeptImage(inputs: StoredInputs, service: StackService, entry: StoredService | undefined): StackService {
   const { build, ...pulled } = service;
   const { key, spec } = service;
-  if (build === undefined) return service;
-  if (entry !== undefined && !entry.Build) return pulled;
+  if (build !== undefined && entry !== undefined && !entry.Build) return pulled;
   const Image = own(inputs.deployed.Record?.Builds ?? {}, spec.Name ?? '')?.Image;
   if (Image === undefined || entry?.Build !== describeBuild(service, inputs.directory))
     throw needsCheckout(`the image of ${key} must be built for this change`);

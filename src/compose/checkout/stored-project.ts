@@ -111,8 +111,9 @@ function fileInfoOf({ Kind, SizeBytes = 0, Mode = 0, Owner }: StoredFile): FileI
 }
 
 /** Returns `StoredService.Build`, which is the same in each checkout. The secrets of a build do not change its image. */
-export function describeBuild({ build }: StackService, directory: string): string {
-  if (build === undefined) return '';
+export function describeBuild({ build, spec }: StackService, directory: string): string {
+  // Such a service names the result of another one's build.
+  if (build === undefined) return spec.TaskTemplate?.ContainerSpec?.Image ?? '';
   const { location: _location, secrets: _secrets, ...options } = build;
   const isInside = (value: unknown): value is string =>
     typeof value === 'string' && `${value}/`.startsWith(`${directory}/`);

@@ -14,7 +14,7 @@ export type StoredFile = Static<typeof storedFileSchema>;
 
 /** What a checkout has added to a service from its disk. */
 const storedServiceSchema = struct('ruche.StoredService', {
-  /** Describes the key `build`, if the image was built. The image is kept only while this stays the same. */
+  /** Describes the key `build` or the name of another service's build, if the image was built. The image is kept only while this stays the same. */
   Build: string(),
   /** Describes the mounted directories. Their files are kept only while this stays the same. */
   Mounts: string(),

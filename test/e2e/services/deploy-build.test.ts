@@ -183,6 +183,19 @@ describe('ruche deploy builds images', requiresDockerd, () => {
     expect(first).not.toContain('Uploaded');
   });
 
+  test('and a variable keeps the build for a service that only names its image', slow, async () => {
+    const service = { image: 'named', command: ['sleep', '1000'], stop_signal: 'SIGKILL', environment: ['MODE'] };
+    const file = join(directory, 'named.yaml');
+    await writeFile(file, JSON.stringify({ services: { web: { ...service, build: 'app' }, worker: service } }));
+    await ok('root', 'ruche', 'deploy', '--name', 'named', '-f', file, '--builder', 'cluster');
+    await ok('root', 'ruche', 'env', 'set', '-p', 'named', '--deploy', '--yes', 'MODE=second');
+    const format = '{{.Spec.TaskTemplate.ContainerSpec.Image}} {{.Spec.TaskTemplate.ContainerSpec.Env}}';
+    const specOf = (name: string) => ok('root', 'docker', 'service', 'inspect', '--format', format, name);
+    expect(await specOf('named_worker')).toMatch(/^named:build-.*MODE=second/);
+    expect(await specOf('named_worker')).toBe(await specOf('named_web'));
+    await ok('root', 'ruche', 'stack', 'rm', '--yes', 'named');
+  });
+
   test('again if the only archive of a layer is corrupt', slow, async () => {
     const deployOn = async (host: string, ...flags: string[]) => {
       const deploy = {
