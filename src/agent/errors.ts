@@ -31,6 +31,12 @@ export const agentError = defineErrors({
     message: (found: { server: string; directory: string; writer: string; path: string }) =>
       `${found.server} would start empty in ${found.directory}, although ${found.path} has the data of ${found.writer}: deploy the image and the mounts with which that data was written`,
   },
+  'database-in-use': {
+    kind: 'unavailable',
+    retryable: true,
+    message: ({ container, directory }: { container: string; directory: string }) =>
+      `the container ${container} on this node is a database server with the same files in ${directory}, and two servers would corrupt them: stop that container and remove it`,
+  },
   'volume-not-of-stack': {
     kind: 'invalid',
     message: ({ name, reason }: { name: string; reason: string }) =>

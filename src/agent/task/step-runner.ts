@@ -3,6 +3,7 @@ import type { ContainerCreate, ContainerInspect, Engine } from '../../engine/ind
 import {
   type ContainerId,
   cdiDeviceNames,
+  databaseOf,
   dataNameOf,
   describeVolumeProblem,
   downloadPinOf,
@@ -72,6 +73,7 @@ import {
 import type { StepKind } from './events.ts';
 import { withUnlimitedStart } from './health.ts';
 import { mayOverlookData, refuseOverlookedData } from './overlooked-data.ts';
+import { refuseSecondServer } from './second-server.ts';
 import type { WorkQueue } from './work-queue.ts';
 
 /** What a node needs to get the image of a task that it will be assigned. */
@@ -281,6 +283,7 @@ export class StepRunner {
     if (target.task.Volumes !== undefined) await this.#requireData(target.task.Volumes, signal);
     await this.#checkBindSources(bindSources(plan.create.HostConfig?.Mounts ?? []));
     await this.#checkDatabase(template, plan, signal);
+    await this.#checkOtherServers(template, plan, signal);
     return this.#withProjectMounts('create', target, plan, signal, (provided) =>
       this.#createPlanned(target, provided, signal),
     );
@@ -298,6 +301,15 @@ export class StepRunner {
       const image = await engine.findImage(reference, inner);
       await refuseOverlookedData(spec, { ...image?.process, volumes: image?.volumes ?? [] }, findDatabases, inner);
     });
+  }
+
+  async #checkOtherServers(template: TaskTemplate, { create }: ContainerPlan, signal: AbortSignal): Promise<void> {
+    const { clock, engine } = this.#options;
+    const database = databaseOf({ Labels: template.ServiceLabels ?? {} });
+    if (database === undefined) return;
+    const deadline = { what: 'looking for another server of the database', timeoutMs: INSPECT_TIMEOUT_MS, signal };
+    const containers = await withDeadline(clock, deadline, (inner) => engine.listContainers(undefined, inner));
+    refuseSecondServer(database.directory, create.HostConfig?.Mounts ?? [], containers);
   }
 
   /** Copying files can take long, so it happens outside of the work queue. */

@@ -51,6 +51,12 @@ const STARTS_PER_CORE = 2;
 /** Above this concurrency, the engine is limited by its internal locks instead of by CPU. */
 const MAX_CONCURRENT_STARTS = 32;
 
+type BeforeCreation = (
+  name: string,
+  create: ContainerCreate,
+  endpoints: readonly ContainerEndpoint[],
+) => Promise<ContainerCreate>;
+
 /** Implements `Engine` with the Docker Engine API. It caches no container state, so all clients see the same state. */
 export class DockerEngine implements Engine, ImageArchives, ImageLayers, ImageLookup {
   /** The diff IDs of each image that `existingLayers` has inspected. They never change. */
@@ -65,6 +71,7 @@ export class DockerEngine implements Engine, ImageArchives, ImageLayers, ImageLo
   readonly #withOomKill = new Set<ContainerId>();
   readonly #mountGuard: MountGuard;
   #resolveBindSource: ResolveBindSource = async (source) => source;
+  #beforeCreation: BeforeCreation = async (_name, create) => create;
   #beforeRemoval: ((id: ContainerId, signal: AbortSignal) => Promise<void>) | undefined;
 
   private constructor(connection: EngineConnection, deadlines: Deadlines, liveness: LivenessOptions, cores: number) {
@@ -96,6 +103,11 @@ export class DockerEngine implements Engine, ImageArchives, ImageLayers, ImageLo
   /** Applies `resolve` to the bind mounts of the containers that are created from now on. */
   useBindSources(resolve: ResolveBindSource): void {
     this.#resolveBindSource = resolve;
+  }
+
+  /** Sets a function that can change each request for a new container. */
+  beforeCreation(hook: BeforeCreation): void {
+    this.#beforeCreation = hook;
   }
 
   /** Sets a function that runs before each removal of a container. It must not reject. */
@@ -285,7 +297,8 @@ export class DockerEngine implements Engine, ImageArchives, ImageLayers, ImageLo
     await this.#checkSelinuxLabels(create, signal);
     await this.#mountGuard.checkSubpaths(create.HostConfig?.Mounts ?? [], signal);
     const [first, ...others] = endpoints;
-    const resolved = await withBindSources(create, this.#resolveBindSource);
+    const bound = await withBindSources(create, this.#resolveBindSource);
+    const resolved = await this.#beforeCreation(name, bound, endpoints);
     const body = first === undefined ? resolved : withNetwork(resolved, first);
     const call = { method: 'POST', path: '/containers/create', query: { name }, body } as const;
     try {
@@ -365,8 +378,8 @@ export class DockerEngine implements Engine, ImageArchives, ImageLayers, ImageLo
     return { ...container, State: { ...container.State, OOMKilled: true } };
   }
 
-  async listContainers(label: string, signal: AbortSignal): Promise<readonly ContainerInspect[]> {
-    const query = { all: '1', filters: JSON.stringify({ label: [label] }) };
+  async listContainers(label: string | undefined, signal: AbortSignal): Promise<readonly ContainerInspect[]> {
+    const query = { all: '1', filters: JSON.stringify(label === undefined ? {} : { label: [label] }) };
     const timeoutMs = this.#deadlines.queryMs;
     const listed = await this.#connection.call({ method: 'GET', path: '/containers/json', query, timeoutMs, signal });
     // The Engine API defines this shape.

@@ -230,8 +230,9 @@ class EmbeddedEngineImpl implements EmbeddedEngine {
     return container === undefined ? undefined : this.#inspect(container);
   }
 
-  async listContainers(label: string, signal: AbortSignal): Promise<readonly ContainerInspect[]> {
+  async listContainers(label: string | undefined, signal: AbortSignal): Promise<readonly ContainerInspect[]> {
     signal.throwIfAborted();
+    if (label === undefined) return this.#context.containers.all().map((container) => this.#inspect(container));
     const [name = '', value] = label.split(/=(.*)/s);
     return this.#context.containers
       .all()

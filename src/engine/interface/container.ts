@@ -128,12 +128,24 @@ export interface ContainerInspect {
     readonly StopTimeout?: number;
     readonly ExposedPorts?: Readonly<Record<string, unknown>>;
     readonly Hostname?: string;
+    readonly Env?: readonly string[] | null;
+    readonly Entrypoint?: readonly string[] | null;
+    readonly Cmd?: readonly string[] | null;
     /** The effective health check. Fields set on the container override those of its image. */
     readonly Healthcheck?: Healthcheck;
   };
-  readonly HostConfig?: Pick<HostConfig, 'PortBindings' | 'Dns' | 'LogConfig' | 'CapAdd' | 'CapDrop' | 'Privileged'>;
+  readonly HostConfig?: Pick<
+    HostConfig,
+    'PortBindings' | 'Dns' | 'LogConfig' | 'CapAdd' | 'CapDrop' | 'Privileged' | 'RestartPolicy'
+  >;
   /** Only a volume has a name. */
-  readonly Mounts?: ReadonlyArray<{ readonly Type?: string; readonly Name?: string; readonly RW?: boolean }> | null;
+  readonly Mounts?: ReadonlyArray<{
+    readonly Type?: string;
+    readonly Name?: string;
+    readonly Source?: string;
+    readonly Destination?: string;
+    readonly RW?: boolean;
+  }> | null;
   readonly NetworkSettings?: Readonly<Record<string, unknown>> & {
     /** Maps each container port to the host ports on which it is published. */
     readonly Ports?: Readonly<

@@ -49,8 +49,8 @@ export interface Engine {
   removeContainer(id: ContainerId, signal: AbortSignal): Promise<void>;
   /** Returns `undefined` if the container does not exist. `idOrName` is resolved as in the Engine API. */
   inspectContainer(idOrName: string, signal: AbortSignal): Promise<ContainerInspect | undefined>;
-  /** Lists all containers, running or not, that match a label filter in the Engine API's form: `key` or `key=value`. */
-  listContainers(label: string, signal: AbortSignal): Promise<readonly ContainerInspect[]>;
+  /** Lists all containers, running or not, or those that match a label filter in the Engine API's form: `key` or `key=value`. */
+  listContainers(label: string | undefined, signal: AbortSignal): Promise<readonly ContainerInspect[]>;
   /**
    * Streams container events. Yields `'listening'` first, once the subscription is active, so a caller that lists
    * containers after that point misses no change. Throws a retryable `RucheError` if the engine becomes unavailable.

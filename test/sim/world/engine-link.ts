@@ -92,7 +92,7 @@ export class EngineLink implements Engine {
     return this.#process.receive(this.#engine.inspectContainer(idOrName, signal));
   }
 
-  listContainers(label: string, signal: AbortSignal) {
+  listContainers(label: string | undefined, signal: AbortSignal) {
     return this.#process.receive(this.#engine.listContainers(label, signal));
   }
 

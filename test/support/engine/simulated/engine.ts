@@ -240,12 +240,13 @@ export class SimulatedEngine implements Engine, ImageArchives {
     return this.#call('inspect', idOrName, signal, () => this.container(idOrName)?.inspect());
   }
 
-  listContainers(label: string, signal: AbortSignal): Promise<readonly ContainerInspect[]> {
-    const [key = '', value] = label.split(/=(.*)/s);
-    return this.#call('list', label, signal, () =>
+  listContainers(label: string | undefined, signal: AbortSignal): Promise<readonly ContainerInspect[]> {
+    const [key, value] = label?.split(/=(.*)/s) ?? [];
+    return this.#call('list', label ?? '', signal, () =>
       this.containers()
         .map((container) => container.inspect())
         .filter(({ Config }) => {
+          if (key === undefined) return true;
           const found = Config.Labels?.[key];
           return found !== undefined && (value === undefined || found === value);
         }),
