@@ -85,6 +85,11 @@ export const nodeError = defineErrors({
     message: ({ name }: { name: string }) =>
       `network ${name} is IPv6-only, which this node's Docker Engine does not support: create it with an IPv4 subnet as well`,
   },
+  'engine-network-taken': {
+    kind: 'conflict',
+    message: ({ name }: { name: string }) =>
+      `this node's Docker Engine has its own network ${name}, as from a Compose project of the same name: stop its containers, remove that network from the engine, and deploy again`,
+  },
   'network-command-failed': {
     kind: 'unavailable',
     retryable: true,

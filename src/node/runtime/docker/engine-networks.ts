@@ -131,6 +131,9 @@ export class EngineNetworks {
       network.Driver === undefined
         ? this.#swarmScopeConfig(network)
         : await this.#localScopeConfig(network.Driver, network.Internal);
+    // The engine also finds a network by the start of its ID.
+    if ((await this.#find(network.Name))?.Name === network.Name)
+      throw nodeError('engine-network-taken', { name: network.Name });
     const body = { Name: network.Name, CheckDuplicate: true, Attachable: true, Labels, ...config };
     return ((await this.#call('POST', '/create', {}, body)) as { readonly Id: string }).Id; // The Engine API defines this shape.
   }
