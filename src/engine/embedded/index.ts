@@ -17,3 +17,4 @@ export { createEmbeddedEngine, type EmbeddedEngine } from './engine.ts';
 export { Launcher } from './host/launcher.ts';
 export type { ImageSource } from './image-source.ts';
 export type { LogShippingCounters } from './logs/shipping/log-shipping.ts';
+export { networkFiles } from './spec/network-files.ts';

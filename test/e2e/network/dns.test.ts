@@ -397,6 +397,12 @@ describe.each<Platform>(['swarm', 'embedded', 'docker'])('names on %s', (platfor
       await expectTable('client.1', server, 'tcp', answeredLocally);
     });
 
+    if (platform === 'docker')
+      test("a task's resolv.conf bypasses the engine's resolver, which would prefer any local hostname", async () => {
+        const file = await docker(`exec ${containers.get('client.1')?.Id} cat /etc/resolv.conf`);
+        expect(file.match(/^nameserver .*/gm)).toEqual([`nameserver ${NAME_SERVER}`]);
+      });
+
     test('a task that sets ndots and is only on an internal network resolves service names', async () => {
       await expectTable('inside.1', '127.0.0.11', 'udp', [
         ['A client', 'VIP client@aside'],

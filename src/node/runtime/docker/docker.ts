@@ -24,6 +24,7 @@ import { ownerName } from '../owner-name.ts';
 import { dockerNetworks } from './docker-networks.ts';
 import { EngineInfoCache } from './engine-info.ts';
 import { relayedNetworks } from './relayed-networks.ts';
+import { ResolverFiles } from './resolver-files.ts';
 
 /** Timeout for the engine's first response when the daemon starts. */
 const CONNECT_TIMEOUT_MS = 15_000;
@@ -84,13 +85,23 @@ export async function openDocker(context: EngineContext, resolveBindSource: Reso
       : await dockerNetworks({ ...common, connection: daemonConnection, plugin: driver.plugin, run });
   const archive = await openLogArchive(context);
   const accessLogs = await openAccessLogs(context);
-  if (configuration.logRetentionBytes !== 0)
-    engine.beforeRemoval((id, signal) =>
-      copyLogBeforeRemoval({ engine, archive, clock }, id, signal).catch((error: unknown) => {
+  const resolverFiles = new ResolverFiles(`${stateDirectory}/resolvers`);
+  const warnOfResolverFile = (error: unknown) => log.warn({ error }, 'failed to remove the resolv.conf of a container');
+  await listContainerNames(daemonConnection, closing.signal)
+    .then((names) => resolverFiles.keepOnly(names))
+    .catch(warnOfResolverFile);
+  engine.beforeCreation((name, create, endpoints) => resolverFiles.mount(name, create, endpoints));
+  engine.beforeRemoval(async (id, signal) => {
+    if (configuration.logRetentionBytes !== 0)
+      await copyLogBeforeRemoval({ engine, archive, clock }, id, signal).catch((error: unknown) => {
         // The removal is aborted too, so it is repeated later.
         if (!signal.aborted) archive.reportFailure(error);
-      }),
-    );
+      });
+    await engine
+      .inspectContainer(id, signal)
+      .then((container) => container && resolverFiles.remove(container.Name))
+      .catch(warnOfResolverFile);
+  });
   return {
     engine,
     taskLogs: new NodeTaskLogs({
@@ -141,6 +152,13 @@ export async function openDocker(context: EngineContext, resolveBindSource: Reso
       await Promise.all([engine.close(), clientConnection.close(), daemonConnection.close()]);
     },
   };
+}
+
+async function listContainerNames(connection: EngineConnection, signal: AbortSignal): Promise<string[]> {
+  const call = { method: 'GET', path: '/containers/json', query: { all: '1' }, timeoutMs: INFO_TIMEOUT_MS } as const;
+  // The Engine API defines this shape.
+  const containers = (await connection.call({ ...call, signal })) as ReadonlyArray<{ readonly Names: string[] | null }>;
+  return containers.flatMap(({ Names }) => Names ?? []);
 }
 
 interface WatchEventsOptions {
