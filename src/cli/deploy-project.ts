@@ -23,6 +23,7 @@ import {
 } from '../compose/index.ts';
 import type { DeployedCheckout } from '../contract/index.ts';
 import { acceptContainerLabels, type PortConfig, publishAddressesOf, serviceModeKind } from '../model/index.ts';
+import { selectWithBases } from './build/base-images.ts';
 import { Checkout } from './checkout/checkout.ts';
 import { recordProjectFiles, refuseIgnoredOverride } from './checkout/compose-files.ts';
 import { checkInheritedDirectories } from './checkout/directory.ts';
@@ -110,7 +111,8 @@ export async function readStack(
   const known = stack.services.map(({ key }) => key);
   const unknown = keys.find((key) => !known.includes(key));
   if (unknown !== undefined) throw cliError('stack-service-unknown', { name: unknown, known: formatList(known) });
-  const selected = keys.length === 0 ? stack : selectServices(flags.adapt?.(stack) ?? stack, keys);
+  const select = flags.build === false ? selectServices : selectWithBases;
+  const selected = keys.length === 0 ? stack : await select(flags.adapt?.(stack) ?? stack, keys);
   sandbox?.checkStack(selected, { isBuilt: flags.build !== false });
   checkInheritedDirectories(checkout, selected, fresh);
   checkCacheDestinations(selected, project.directory);

@@ -1,6 +1,6 @@
 /** Lets one build of a project start from another, although no build gets its names before the plan is applied. */
 import { resolve } from 'node:path';
-import type { StackBuild } from '../../compose/index.ts';
+import { type Stack, type StackBuild, selectServices } from '../../compose/index.ts';
 import { normalImageTag } from '../../model/index.ts';
 import { readIfExists } from '../../os/index.ts';
 import { isRemote } from './arguments.ts';
@@ -53,6 +53,21 @@ export async function withBaseImages(build: StackBuild, images: ReadonlyMap<stri
 export async function refersTo(build: StackBuild, names: readonly string[]): Promise<boolean> {
   const replacements = new Map(names.map((name) => [normalImageTag(name), 'scratch']));
   return (await withBaseImages(build, replacements)) !== build;
+}
+
+/**
+ * Like `selectServices`, but adds the services from whose images the selected ones are built. The builder's own image of
+ * that name may come from another branch or stack.
+ */
+export async function selectWithBases(stack: Stack, keys: readonly string[]): Promise<Stack> {
+  const selected = selectServices(stack, keys);
+  const builds = selected.services.flatMap(({ build }) => build ?? []);
+  for (const other of stack.services) {
+    if (other.build === undefined || selected.services.includes(other)) continue;
+    const names = [other.build.image, ...(other.build.tags ?? [])];
+    for (const build of builds) if (await refersTo(build, names)) return selectWithBases(stack, [...keys, other.key]);
+  }
+  return selected;
 }
 
 /** Sorts builds so that each follows those whose images its Dockerfile names. A cycle is broken at its first build. */

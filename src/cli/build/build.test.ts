@@ -6,6 +6,7 @@ import { describe, expect, onTestFinished, test } from 'vitest';
 import { loadProject, memoryFiles, NOTHING_DEPLOYED, type Stack, translateProject } from '../../compose/index.ts';
 import { Checkout } from '../checkout/checkout.ts';
 import { secretEnvironment, translateBuild } from './arguments.ts';
+import { selectWithBases } from './base-images.ts';
 import { buildStack } from './build-stack.ts';
 import type { Builder } from './builder.ts';
 import { type ListedNode, targetsOf } from './targets.ts';
@@ -138,4 +139,16 @@ describe('the builds of a stack', () => {
     const foreign = stackOf({ web: { build: { platforms: ['linux/s390x'] } } });
     expect(() => targetsOf(foreign, nodes)).toThrow('add linux/amd64');
   });
+});
+
+test('a partial deployment includes the services from whose images it builds', async () => {
+  const from = (base: string, image: string) => ({ image, build: { dockerfile_inline: `FROM ${base}` } });
+  const stack = stackOf({
+    app: from('runtime', 'app'),
+    base: from('busybox', 'base'),
+    other: from('base', 'other'),
+    runtime: from('base:latest', 'runtime'),
+  });
+  const { services } = await selectWithBases(stack, ['app']);
+  expect(services.map(({ key }) => key).sort()).toEqual(['app', 'base', 'runtime']);
 });
