@@ -204,6 +204,18 @@ test('refuses backups that show different instants, unless snapshots are off', (
   expect(warningsOf({ app, worker: app })).toEqual([]);
 });
 
+test('neither suggests nor accepts snapshots if no node supports them', () => {
+  const changes = [...world.view.list('node')].map((node) => {
+    const Internal = { ...node.Description?.Internal, PoolUnsupported: true } as const;
+    return { kind: 'put', table: 'node', object: { ...node, Description: { ...node.Description, Internal } } } as const;
+  });
+  world.apply([{ preconditions: [], changes }]);
+  expect(() => plan({ app, db }, { backup: '@daily' })).toThrow('needs snapshots, which no node supports');
+  for (const protection of [{ snapshots: '24h' }, { standby: '10s' }])
+    expect(() => plan({ app, db }, protection)).toThrow('shop_app, shop_db cannot have snapshots or a standby');
+  expect(plan({ app, db }, { backup: '@daily', snapshots: 'off' }).labels.db).toBe('- - @daily');
+});
+
 test('the dump of a database and the files of another service are two instants too', () => {
   const dumped = { 'ruche.backup.command': 'pg_dumpall', 'ruche.database.directory': '/data' };
   const withLabels = (labels: object) => () => plan({ app, db: labeled(['data:/data'], labels) }, { backup: '@daily' });

@@ -228,6 +228,7 @@ export function withProtectionWarnings(
   const separate = separation === undefined ? [] : [warning('half-protected', proposed.stack, separation)];
   const refusals = [
     ...refuseUnprotectedData(proposed, protection),
+    ...refuseImpossibleSnapshots(proposed),
     ...refuseSeparateBackups(proposed, protection),
     ...refuseIdleDrill(proposed, protection),
   ];
@@ -257,6 +258,22 @@ export function withDumpChoice(proposed: ProposedRevision): ProposedRevision {
   return withFindings(proposed, refusals);
 }
 
+function lacksSnapshotSupport(view: View): boolean {
+  const nodes = [...view.list('node')];
+  return nodes.length > 0 && nodes.every(({ Description }) => Description?.Internal?.PoolUnsupported);
+}
+
+/** Such a deployment would first stop services to move their data together, and then fail. */
+function refuseImpossibleSnapshots(proposed: ProposedRevision): Finding[] {
+  const { view, stack, kept } = proposed;
+  const needing = specsOf(proposed).filter((spec) => hasSnapshots(spec) && !kept?.has(nameOfSpec(spec)));
+  if (needing.length === 0 || !lacksSnapshotSupport(view)) return [];
+  const names = formatList(needing.map(nameOfSpec).sort());
+  const reason = `${names} cannot have snapshots or a standby, because no node has both btrfs and the embedded engine`;
+  const advice = 'remove those settings, and use "snapshots: off" and "backup" under x-ruche';
+  return [finding('refusal', 'half-protected', stack, `${stack}: ${reason}; ${advice}`)];
+}
+
 /** Without snapshots, the backups of several services show different instants. */
 function refuseSeparateBackups(proposed: ProposedRevision, protection: StackProtection | undefined): Finding[] {
   // The explicit value `off` accepts this.
@@ -273,7 +290,10 @@ function refuseSeparateBackups(proposed: ProposedRevision, protection: StackProt
   const dataSets = new Set(members.map((spec) => potentialDataMounts(spec).map(dataNameOf).sort().join()));
   if (dataSets.size < 2 || members.every(hasSnapshots)) return [];
   const names = formatList(members.map(nameOfSpec).sort());
-  const reason = `the backups of ${names} would show different instants, so they may disagree after a restore; for one instant, add "snapshots: 24h" under x-ruche`;
+  const advice = lacksSnapshotSupport(proposed.view)
+    ? 'one instant needs snapshots, which no node supports'
+    : 'for one instant, add "snapshots: 24h" under x-ruche';
+  const reason = `the backups of ${names} would show different instants, so they may disagree after a restore; ${advice}`;
   return [refusal('half-protected', proposed.stack, reason, '"snapshots: off" under x-ruche')];
 }
 
