@@ -38,10 +38,10 @@ test('rejects an IPv6-only network and explains how to fix it', async () => {
   await expect(networks.ensure(six)).rejects.toThrow('create it with an IPv4 subnet as well');
 });
 
-test("says what to do if the engine has its own network with a cluster network's name", async () => {
+test("explains what to do if the engine has its own network with a cluster network's name", async () => {
   const call: EngineConnection['call'] = async ({ path }) =>
     path === '/networks' ? [] : { Id: 'compose', Name: 'shop_default' };
   const networks = new EngineNetworks({ connection: { call }, driver: 'ruche', log: {} as Log });
-  const wanted = { Network: 'id' as NetworkId, Name: 'shop_default', Subnets: ['10.0.0.0/24'] };
-  await expect(networks.ensure(wanted)).rejects.toThrow('remove that network from the engine');
+  const requested = { Network: 'id' as NetworkId, Name: 'shop_default', Subnets: ['10.0.0.0/24'] };
+  await expect(networks.ensure(requested)).rejects.toThrow('remove that network from the engine');
 });

@@ -9,7 +9,7 @@ const RESOLV_CONF = '/etc/resolv.conf';
 
 /**
  * Makes the tasks of a Docker Engine query the node's name server. The engine's own resolver knows no stacks, and would
- * answer with any container of this node that has the name as its hostname.
+ * return any container of this node that has the name as its hostname.
  *
  * Each container has its own file, because some entrypoints write to it.
  */

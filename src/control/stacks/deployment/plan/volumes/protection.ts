@@ -258,7 +258,7 @@ export function withDumpChoice(proposed: ProposedRevision): ProposedRevision {
   return withFindings(proposed, refusals);
 }
 
-function lacksSnapshotSupport(view: View): boolean {
+function hasNoSnapshotSupport(view: View): boolean {
   const nodes = [...view.list('node')];
   return nodes.length > 0 && nodes.every(({ Description }) => Description?.Internal?.PoolUnsupported);
 }
@@ -267,7 +267,7 @@ function lacksSnapshotSupport(view: View): boolean {
 function refuseImpossibleSnapshots(proposed: ProposedRevision): Finding[] {
   const { view, stack, kept } = proposed;
   const needing = specsOf(proposed).filter((spec) => hasSnapshots(spec) && !kept?.has(nameOfSpec(spec)));
-  if (needing.length === 0 || !lacksSnapshotSupport(view)) return [];
+  if (needing.length === 0 || !hasNoSnapshotSupport(view)) return [];
   const names = formatList(needing.map(nameOfSpec).sort());
   const reason = `${names} cannot have snapshots or a standby, because no node has both btrfs and the embedded engine`;
   const advice = 'remove those settings, and use "snapshots: off" and "backup" under x-ruche';
@@ -290,7 +290,7 @@ function refuseSeparateBackups(proposed: ProposedRevision, protection: StackProt
   const dataSets = new Set(members.map((spec) => potentialDataMounts(spec).map(dataNameOf).sort().join()));
   if (dataSets.size < 2 || members.every(hasSnapshots)) return [];
   const names = formatList(members.map(nameOfSpec).sort());
-  const advice = lacksSnapshotSupport(proposed.view)
+  const advice = hasNoSnapshotSupport(proposed.view)
     ? 'one instant needs snapshots, which no node supports'
     : 'for one instant, add "snapshots: 24h" under x-ruche';
   const reason = `the backups of ${names} would show different instants, so they may disagree after a restore; ${advice}`;
