@@ -1,6 +1,7 @@
 /** `depends_on` outside of deployments. After a reboot, all tasks start at once, and many exit until their database is up. */
 import {
   checkedDatabaseOf,
+  databaseOf,
   hasHttpRoutes,
   isJob,
   liveRevisionOf,
@@ -46,6 +47,13 @@ export function ranWithoutDependency(view: View, service: Service, task: Task): 
     const upAt = Math.min(...readyTimes) + (isChecked ? 0 : RETRY_PERIOD_MS);
     return startedAt < upAt && endedAt < upAt + RETRY_PERIOD_MS;
   });
+}
+
+/** Reports whether a service depends on a recognized database that is scaled to zero, and so cannot be expected to work. */
+export function hasStoppedDatabase(view: View, service: Service): boolean {
+  return dependenciesOf(view, service).some(
+    ({ dependency: { Spec } }) => databaseOf(Spec) !== undefined && Number(Spec.Mode?.Replicated?.Replicas) === 0,
+  );
 }
 
 /** Returns the names of the services that depend on a service, directly or not. They stop first, so that they can finish their work. */

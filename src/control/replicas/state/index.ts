@@ -7,6 +7,7 @@ export {
   dependentsOf,
   dependsOnOf,
   hasCheck,
+  hasStoppedDatabase,
   RETRY_PERIOD_MS,
   ranWithoutDependency,
 } from './dependencies.ts';
