@@ -144,7 +144,7 @@ function startMove(view: View, group: StandbyGroup, { now, random }: LoopContext
 
 function planNextMove(view: View, group: StandbyGroup, now: Instant): OperationPlan | undefined {
   const locks = locksOfGroup(group);
-  if (findLockHolder(view, locks) !== undefined || hasRecentFailure(view, locks, now)) return undefined;
+  if (findLockHolder(view, locks) !== undefined || hasRecentFailure(view, group, now)) return undefined;
   return planDeparture(view, group);
 }
 
@@ -169,8 +169,12 @@ function locksOfGroup({ nodeId, records }: StandbyGroup): string[] {
   return records.map(({ Name }) => volumeLock(nodeId, Name));
 }
 
-function hasRecentFailure(view: View, locks: readonly string[], now: Instant): boolean {
+/** Only a move away from the group's node counts. A failed restore, or the move that brought the data there, says nothing about the next move. */
+function hasRecentFailure(view: View, group: StandbyGroup, now: Instant): boolean {
+  const locks = locksOfGroup(group);
   return listOperations(view).some((operation) => {
+    const { Source, Target } = operation.Spec;
+    if (Source.Kind !== 'node' || Target.NodeID === group.nodeId) return false;
     const { Phase, FinishedAt = 0 } = operation.Status;
     const isRecentFailure = Phase === 'failed' && now < FinishedAt + MOVE_RETRY_MS;
     return isRecentFailure && locksOf(operation).some((lock) => locks.includes(lock));

@@ -487,6 +487,21 @@ test('a drain moves the data to the standby', () => {
   expect(record().NodeID).toBe(standby);
 });
 
+test('a drain moves the data back at once after a move whose task has failed on arrival', () => {
+  const { world, primary, standby, record, operations, finishSync, work } = startProtected();
+  world.agents.setBehavior('web:1', { missing: true });
+  world.setAvailability(primary, 'drain');
+  work(25);
+  expect([operations()[0]?.Status.Phase, record().NodeID]).toEqual(['failed', standby]);
+  world.agents.setBehavior('web:1', {});
+  world.setAvailability(primary, 'active');
+  work(20);
+  finishSync();
+  world.setAvailability(standby, 'drain');
+  work(10);
+  expect(record().NodeID).toBe(primary);
+});
+
 const runningOn = (world: World, nodeId: NodeId) =>
   [...world.view.tasksOfNode(nodeId)].filter(({ Status }) => Status.State === 'running').length;
 
