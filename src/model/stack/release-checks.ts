@@ -68,6 +68,8 @@ export interface EntryPointBaseline {
 /** What the new version of a service is compared with. */
 export interface ReleaseBaseline extends Pick<ReleaseCheck, 'Listener' | 'AcceptedStatus'> {
   readonly EntryPoints: readonly EntryPointBaseline[];
+  /** The port on which a recognized database listened on all its addresses. This needs the feature level of version 0.7. */
+  readonly DatabasePort?: number;
 }
 
 /** Something that worked before a release, and does not work now. */

@@ -27,6 +27,7 @@ import type { ServiceChange } from '../revisions/compare.ts';
 import { servicesOfStack, stackOfSpec } from '../revisions/lookup.ts';
 import { entryPointsOf, routesOfSpecs } from './entry-points.ts';
 import {
+  databasePortOf,
   type EntryPointExamination,
   type ExaminationPlan,
   type Examinations,
@@ -65,7 +66,8 @@ export function planBaselineExamination(view: View, changes: readonly ServiceCha
     if (live === undefined || isJob(live.Spec) || usesHostNetwork(live.Spec)) return [];
     if (!isCompared((desired ?? live).Spec)) return [];
     const entryPoints = entryPointsOf(live.Spec, neighbors, servedRoutes(live));
-    const needsTaskRule = action !== 'none' && desired !== undefined && !hasOwnCheck(desired.Spec);
+    const isDatabase = databasePortOf(live.Spec) !== undefined;
+    const needsTaskRule = action !== 'none' && desired !== undefined && (isDatabase || !hasOwnCheck(desired.Spec));
     return needsTaskRule || entryPoints.length > 0 ? { service: live, entryPoints } : [];
   });
   return planExamination(view, subjects, BRIEF_TIMEOUT_MS);
@@ -190,6 +192,22 @@ export function listenerRuleOf(view: View, { live, desired }: ServiceChange): Re
   if (equalCanonical(commandOf(live.Spec), commandOf(desired.Spec))) return 'if-exposed';
   // Another command usually has other options for the same server, but it can also start a worker.
   return hasFeatureLevel(view, LEVEL_0_7) ? 'briefly' : undefined;
+}
+
+/**
+ * Returns the port on which the new version of a database must listen, because the running one does.
+ *
+ * @param inherited The port that a failed release, which is still in place, had to keep open.
+ */
+export function requiredDatabasePort(
+  view: View,
+  { desired, startsTasks }: ServiceChange,
+  running: ServiceExamination | undefined,
+  inherited: number | undefined,
+): number | undefined {
+  const port = desired && databasePortOf(desired.Spec);
+  if (port === undefined || !hasFeatureLevel(view, LEVEL_0_7)) return undefined;
+  return port === inherited || (startsTasks && running?.task?.openPorts.includes(port)) ? port : undefined;
 }
 
 function commandOf({ TaskTemplate }: ServiceSpec) {

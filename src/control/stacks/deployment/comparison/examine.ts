@@ -1,6 +1,7 @@
 /** Finds out from the nodes how some services behave now. The same code examines a release before and after a deployment. */
 import { messageOf } from '../../../../base/index.ts';
 import {
+  databaseOf,
   type EntryPoint,
   isIngressNode,
   type NodeExamination,
@@ -10,10 +11,12 @@ import {
   type RequestHistory,
   type Service,
   type ServiceId,
+  type ServiceSpec,
   type SiteResponse,
   type TaskExamination,
   type TaskId,
   type TaskQuery,
+  usesHostNetwork,
 } from '../../../../model/index.ts';
 import type { View } from '../../../../store/index.ts';
 import { isKnownReady, isLive, newestOf, roleOf } from '../../../replicas/tasks/index.ts';
@@ -21,6 +24,9 @@ import { nameOfSpec } from '../revisions/lookup.ts';
 
 /** At most this many proxies are asked for their requests. They are a large enough sample of the visitors. */
 const MAX_PROXIES = 32;
+
+const POSTGRESQL_PORT = 5432;
+const MYSQL_PORT = 3306;
 
 /** Sends a query to a node. It rejects within a bounded time if the node does not respond. */
 export type ExamineNode = (nodeId: NodeId, query: NodeQuery, signal: AbortSignal) => Promise<NodeExamination>;
@@ -59,7 +65,9 @@ export interface EntryPointExamination {
 
 export interface ServiceExamination {
   /** It is absent if the service has no ready task, or if that task could not be examined. */
-  readonly task: (Pick<TaskExamination, 'hasHealthCheck' | 'isListening'> & { readonly id: TaskId }) | undefined;
+  readonly task:
+    | (Pick<TaskExamination, 'hasHealthCheck' | 'isListening' | 'openPorts'> & { readonly id: TaskId })
+    | undefined;
   readonly entryPoints: readonly EntryPointExamination[];
   /** What could not be examined, and why. */
   readonly gaps: readonly string[];
@@ -68,6 +76,13 @@ export interface ServiceExamination {
 /** The examined services, by name. */
 export type Examinations = ReadonlyMap<string, ServiceExamination>;
 
+/** Returns the usual port of a recognized database. Its health check runs inside the container, and cannot show that others reach it. */
+export function databasePortOf(spec: ServiceSpec): number | undefined {
+  const database = databaseOf(spec);
+  if (database === undefined || usesHostNetwork(spec)) return undefined;
+  return database.name === 'PostgreSQL' ? POSTGRESQL_PORT : MYSQL_PORT;
+}
+
 export function planExamination(view: View, subjects: readonly Subject[], timeoutMs: number): ExaminationPlan {
   const services = subjects.map(({ service, entryPoints }) => {
     const serving = [...view.tasksOfService(service.ID)].filter(
@@ -75,7 +90,10 @@ export function planExamination(view: View, subjects: readonly Subject[], timeou
     );
     const { ID: taskId, NodeID: nodeId } = newestOf(serving) ?? {};
     const requests = entryPoints.flatMap(({ request }) => request ?? []);
-    const publishedPorts = entryPoints.filter(({ route }) => route === undefined).map(({ port }) => port);
+    const targets = entryPoints.filter(({ route }) => route === undefined).map(({ port }) => port);
+    const publishedPorts = [...new Set([...targets, databasePortOf(service.Spec)])].filter(
+      (port) => port !== undefined,
+    );
     const task = taskId && nodeId ? { nodeId, query: { taskId, requests, publishedPorts } } : undefined;
     return { name: nameOfSpec(service.Spec), id: service.ID, entryPoints, task };
   });

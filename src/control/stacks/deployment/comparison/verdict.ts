@@ -76,9 +76,11 @@ interface Problem {
   readonly isUndecided?: true;
 }
 
-/** Reports whether a deployment has entry points that must be compared before it can succeed. */
+/** Reports whether a deployment has entry points or databases that must be compared before it can succeed. */
 export function needsVerdict({ Deployment }: StoredStack): boolean {
-  return Deployment.Services.some(({ Baseline }) => (Baseline?.EntryPoints.length ?? 0) > 0);
+  return Deployment.Services.some(
+    ({ Baseline }) => Baseline?.DatabasePort !== undefined || (Baseline?.EntryPoints.length ?? 0) > 0,
+  );
 }
 
 /**
@@ -133,7 +135,7 @@ function subjectsOf(view: View, stack: StoredStack): ComparedService[] {
       const isUnknownPort = entryPoint.route === undefined && !before.WasListening;
       return isUnknownPort ? { ...entryPoint, request: undefined } : entryPoint;
     });
-    return entryPoints.length === 0 ? [] : { service, entryPoints, baseline };
+    return entryPoints.length === 0 && baseline.DatabasePort === undefined ? [] : { service, entryPoints, baseline };
   });
 }
 
@@ -155,7 +157,10 @@ export function nextVerdict(
     const name = nameOfSpec(subject.service.Spec);
     const examination = examinations.get(name);
     if (examination === undefined) continue;
-    const problems = findProblems(subject.baseline, examination, periodMs);
+    const problems = [
+      ...databaseProblems(subject.baseline, examination),
+      ...findProblems(subject.baseline, examination, periodMs),
+    ];
     const regression = currentRegression(name, problems, examination, pending, now);
     if (regression !== undefined) {
       const deadline = deadlineOf(regression, subject.service, stack, pending);
@@ -238,6 +243,14 @@ function deadlineOf(regression: Regression, { Spec }: Service, stack: StoredStac
   const finalDeadline = pending.StartedAt + (configuredMs ?? stack.Deployment.TimeoutMs);
   if (regression.MayBeStarting || configuredMs !== undefined) return finalDeadline;
   return Math.min(finalDeadline, regression.Since + ERROR_PERIOD_MS);
+}
+
+/** A database that is ready has opened its ports, so it is not merely starting. */
+function databaseProblems({ DatabasePort }: ReleaseBaseline, { task }: ServiceExamination): Problem[] {
+  if (DatabasePort === undefined || task === undefined || task.openPorts.includes(DatabasePort)) return [];
+  const advice = `check bind-address or listen_addresses, or if that is intended, set the service label ${COMPARE_LABEL}=false`;
+  const message = `the database no longer listens on port ${DatabasePort} for other services; ${advice}`;
+  return [{ message, failsRelease: true, mayBeStarting: false }];
 }
 
 function portProblem(

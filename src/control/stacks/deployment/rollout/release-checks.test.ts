@@ -494,3 +494,26 @@ test('the repetition of a failed deployment fails if another service has no work
   world.run(10);
   expect(world.deploy(release, { TimeoutSeconds: 60 }).Failure?.Service).toBe('shop_worker');
 });
+
+test.each([
+  ['MySQL 8.4', 3306],
+  ['PostgreSQL 18', 5432],
+])('a release of %s fails if other services can no longer reach port %d', (server, port) => {
+  const database = (image: string, labels = {}) =>
+    service('db', image, {
+      ...STOP_FIRST,
+      Labels: { 'ruche.database.server': server, 'ruche.database.directory': '/data', ...labels },
+      container: { Healthcheck: { Test: ['CMD', 'true'] } },
+    });
+  const world = running(database('db:1'));
+  // MySQL keeps the port of its X protocol open, whatever bind-address is.
+  for (const image of ['local:1', 'local:2']) world.agents.setBehavior(image, { ports: [33060] });
+  for (const image of ['local:1', 'local:2'])
+    expect(world.deploy([database(image)])).toMatchObject({
+      State: 'failed',
+      Failure: { Service: 'shop_db', Message: expect.stringContaining(`no longer listens on port ${port}`) },
+    });
+  expect(world.deploy([database('db:2')]).State).toBe('succeeded');
+  expect(world.deploy([database('local:1', { 'ruche.update.compare': 'false' })]).State).toBe('succeeded');
+  expect(world.deploy([database('local:2')]).State).toBe('succeeded');
+});

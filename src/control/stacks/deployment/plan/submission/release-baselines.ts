@@ -10,6 +10,7 @@ import {
   type Observation,
   observationsOf,
   readinessCheckOf,
+  requiredDatabasePort,
 } from '../../comparison/baseline.ts';
 import { type ComparedChange, describeChecks } from '../../comparison/describe-checks.ts';
 import { entryPointsOf, routesOfSpecs } from '../../comparison/entry-points.ts';
@@ -38,6 +39,7 @@ interface LastGoodRelease {
   readonly observations: readonly Observation[];
   /** The services that had to keep listening on some port. */
   readonly listeners: ReadonlySet<string>;
+  readonly baselines: ReadonlyMap<string, ReleaseBaseline | undefined>;
 }
 
 export function planComparison(
@@ -66,10 +68,13 @@ export function planComparison(
     const hasOpenPort = EntryPoints.some(({ WasListening }) => WasListening);
     const holdsTasks = origin === 'deploy' && !hasOwnRule;
     const Listener = holdsTasks && wasListening && !hasOpenPort ? listenerRuleOf(proposed.view, change) : undefined;
-    if (Listener === undefined && EntryPoints.length === 0) return uncompared;
+    const inheritedPort = lastGood?.baselines.get(name)?.DatabasePort;
+    const DatabasePort = requiredDatabasePort(proposed.view, change, examination, inheritedPort);
+    if (Listener === undefined && DatabasePort === undefined && EntryPoints.length === 0) return uncompared;
     const baseline: ReleaseBaseline = {
       ...(Listener !== undefined && { Listener }),
       ...(acceptedStatus !== undefined && { AcceptedStatus: acceptedStatus }),
+      ...(DatabasePort !== undefined && { DatabasePort }),
       EntryPoints,
     };
     return { ...uncompared, baseline };
@@ -107,7 +112,7 @@ function lastGoodRelease(
     });
   });
   const listeners = inherited.filter(({ Baseline }) => Baseline?.Listener === 'if-exposed').map(({ Name }) => Name);
-  return { observations, listeners: new Set(listeners) };
+  return { observations, listeners: new Set(listeners), baselines };
 }
 
 /** Returns the services that will replace their other tasks together, which needs a check for the first one. */
