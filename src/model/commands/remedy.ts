@@ -202,6 +202,7 @@ export const remedySchema = Type.Union(
       Volume: optional(text('The volume that gets the data, if it is not the one that the snapshot is of.')),
     }),
     Type.Object({ Kind: oneOf('open-lost-writes'), Service: text(), At: text('The time of the failover.') }),
+    Type.Object({ Kind: oneOf('load-dump-into-stack'), Service: text(), Stack: text('The stack that gets the dump.') }),
     Type.Object({ Kind: oneOf('save-dump'), Service: text(), SnapshotID: text() }),
     Type.Object({
       Kind: oneOf('import-volume'),

@@ -181,6 +181,8 @@ const commands: { readonly [Kind in Remedy['Kind']]: (remedy: Remedy & { Kind: K
   'remove-volume': ({ Volume }) => line('ruche volume rm', Volume),
   'reset-volume': ({ Volume, Node }) => line('ruche volume reset', Volume, ...option('--node', Node)),
   'restore-on-node': ({ Volume }) => line('ruche volume restore', Volume, '--snapshot', 'ID', '--node', 'NODE'),
+  'load-dump-into-stack': ({ Service, Stack }) =>
+    line('ruche volume restore', Service, '--snapshot', 'latest', '--to-stack', Stack),
   'restore-snapshots': ({ SnapshotIDs, Node, Volume }) =>
     line(
       'ruche volume restore',

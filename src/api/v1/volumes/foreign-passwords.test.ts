@@ -20,12 +20,12 @@ function database(stack: string, Env: string[], secret?: string, Replicas = 1): 
   } as ServiceSpec;
 }
 
-function conflictOf(source: ServiceSpec | undefined, target: ServiceSpec, snapshot = files): string {
+function conflictOf(source: ServiceSpec | undefined, target: ServiceSpec, snapshot = files, stack?: string): string {
   const view = {
     find: () => (source === undefined ? [] : [{ Spec: source }]),
     get: (_table: string, ID: string) => ({ ID, Spec: {}, Internal: { Data: ID.split('/')[1] } }),
   } as unknown as View;
-  return String(findPasswordConflict(view, snapshot, 'staging_data', [target]) ?? '');
+  return String(findPasswordConflict(view, snapshot, 'staging_data', [target], stack) ?? '');
 }
 
 test('files are refused exactly if the passwords differ, in variables or in secrets', async () => {
@@ -49,6 +49,13 @@ test('a stopped database is refused files with passwords that are known to diffe
   const stopped = database('staging', ['POSTGRES_PASSWORD=b'], undefined, 0);
   expect(conflictOf(database('shop', ['POSTGRES_PASSWORD=a']), stopped)).toContain('with a dump once it runs');
   expect(conflictOf(database('shop', ['POSTGRES_PASSWORD=b']), stopped)).toBe('');
+});
+
+test('a refused restore names the command that loads the dump, because --at would choose a local snapshot again', () => {
+  const [live, staged] = [database('shop', ['POSTGRES_PASSWORD=a']), database('staging', ['POSTGRES_PASSWORD=b'])];
+  expect(conflictOf(live, staged, files, 'staging')).toMatch(
+    /"ruche backup now shop_db --dump".*: ruche volume restore shop_db --snapshot latest --to-stack staging$/,
+  );
 });
 
 test('a dump has no conflict', () => {

@@ -16,12 +16,15 @@ const isScaledToZero = ({ Mode }: ServiceSpec): boolean => Number(Mode?.Replicat
 /**
  * Returns why the database among `targets` that would start on a volume must not get the files of another stack there.
  * If the passwords cannot be compared, a user confirms that they fit by stopping the database.
+ *
+ * @param stack The stack that a restore fills. A preview has none, because it always gets the newest backup.
  */
 export function findPasswordConflict(
   view: View,
   snapshot: BackupSnapshot,
   volume: string,
   targets: readonly ServiceSpec[],
+  stack?: string,
 ): Explanation | undefined {
   const target = databaseInVolume(targets, volume);
   if (snapshot.Kind !== 'files' || target === undefined) return undefined;
@@ -36,7 +39,12 @@ export function findPasswordConflict(
   }
   const Service = source.Name ?? '';
   const condition = isScaledToZero(target) ? ' once it runs' : '';
-  return advise`${name} would lose its own passwords with the files of ${Service}; it keeps them with a dump${condition}, which is chosen if the newest backup has one; to save one, run: ${{ Kind: 'dump-database', Service }}`;
+  const problem = `${name} would lose its own passwords with the files of ${Service}; it keeps them with a dump${condition}`;
+  const dump = { Kind: 'dump-database', Service } as const;
+  if (stack === undefined)
+    return advise`${problem}, which is chosen if the newest backup has one; to save one, run: ${dump}`;
+  const load = { Kind: 'load-dump-into-stack', Service, Stack: stack } as const;
+  return advise`${problem}, which only a backup can have; to save one, run "${dump}", and to load it, run: ${load}`;
 }
 
 /**
@@ -53,7 +61,7 @@ export function rejectForeignPasswords(
   for (const [at, volume] of volumesOfOperation({ Spec }).entries()) {
     const snapshot = snapshots[at];
     if (snapshot === undefined || snapshot.Stack === Spec.Stack) continue;
-    const conflict = findPasswordConflict(view, snapshot, volume, targets);
+    const conflict = findPasswordConflict(view, snapshot, volume, targets, Spec.Stack);
     if (conflict !== undefined) throw impossible(conflict);
   }
 }
