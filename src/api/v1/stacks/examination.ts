@@ -16,7 +16,7 @@ import type { ApiPorts } from '../../ports.ts';
 
 const reason = Type.String({ maxLength: MAX_PROBE_MESSAGE });
 const ages = Type.Array(Type.Integer({ minimum: 0 }), { maxItems: MAX_REMEMBERED_OUTCOMES });
-/** A database is also asked about its usual port. */
+/** A database is also examined on its usual port. */
 const ports = Type.Array(Type.Integer({ minimum: 1, maximum: 65_535 }), { maxItems: MAX_COMPARED_PORTS + 1 });
 
 const taskSchema = Type.Object({

@@ -169,7 +169,7 @@ function locksOfGroup({ nodeId, records }: StandbyGroup): string[] {
   return records.map(({ Name }) => volumeLock(nodeId, Name));
 }
 
-/** Only a move away from the group's node counts. A failed restore, or the move that brought the data there, says nothing about the next move. */
+/** Only a move away from the group's node counts. A failed restore, or the move that brought the data there, does not delay the next move. */
 function hasRecentFailure(view: View, group: StandbyGroup, now: Instant): boolean {
   const locks = locksOfGroup(group);
   return listOperations(view).some((operation) => {

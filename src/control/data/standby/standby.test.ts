@@ -487,7 +487,7 @@ test('a drain moves the data to the standby', () => {
   expect(record().NodeID).toBe(standby);
 });
 
-test('a drain moves the data back at once after a move whose task has failed on arrival', () => {
+test('a drain moves the data back immediately after a move whose task has failed on arrival', () => {
   const { world, primary, standby, record, operations, finishSync, work } = startProtected();
   world.agents.setBehavior('web:1', { missing: true });
   world.setAvailability(primary, 'drain');

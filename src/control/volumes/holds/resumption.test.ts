@@ -10,7 +10,7 @@ import { findOperation } from '../../index.ts';
 const DATABASE = { 'ruche.database.server': 'MySQL 8.4', 'ruche.database.directory': '/data' };
 const CRASH = { exitsAfterMs: 500, exitCode: 1 };
 
-/** Runs a server and a worker that share a volume, so that a restore starts both at once. */
+/** Runs a server and a worker that share a volume, so that a restore starts them together. */
 function start(serverLabels: Record<string, string>, after: Record<string, 'started' | 'healthy'>): OperationWorld {
   const world = new OperationWorld();
   const Labels = { 'ruche.volume.affinity': 'require', 'ruche.backup.schedule': '@daily' };
