@@ -236,6 +236,18 @@ describe('the status after a drill', () => {
     expect(problems()).toEqual([]);
   });
 
+  test.each(['files', 'dump'] as const)('tries the newest %s backup, although a restore has discarded it', (kind) => {
+    const { status } = drill((world) => {
+      const listing = withBackup(kind)(world);
+      const [record = expect.unreachable()] = world.view.find('volumeRecord', 'volume', 'shop_data');
+      const Branches = [{ Generation: 2, At: '2020-01-02T00:00:00Z', From: { Time: '2019-12-31T00:00:00Z' } }];
+      world.apply([putIfUnchanged('volumeRecord', { ...record, Branches })]);
+      return listing;
+    });
+    expect(status).toMatchObject({ State: 'preparing', Snapshots: [{ Kind: kind, Time: '2020-01-01T00:00:00Z' }] });
+    expect(status?.Notes).toContainEqual(expect.stringContaining('has replaced since'));
+  });
+
   test('has a failure until the backups are turned off', () => {
     const { world, problems } = drill({ kind: 'failed', error: new Error('wrong password'), failures: 3 });
     world.run(5);

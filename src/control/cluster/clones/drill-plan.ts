@@ -89,6 +89,7 @@ export function planDrill(view: View, names: CloneNames, repository: readonly Ba
     plan: { Stages, ...sealer.objects },
     notes: [
       ...notes,
+      ...describeReplaced(view, Snapshots),
       ...untried.map(({ Service }) => `The dump of ${Service} is not tried, because it has no command that loads it.`),
       ...checkedJobs.map(({ Spec }) => `The check of ${Spec.Name} is skipped, because a drill runs no jobs.`),
       ...(unchecked
@@ -96,6 +97,15 @@ export function planDrill(view: View, names: CloneNames, repository: readonly Ba
         : []),
     ],
   };
+}
+
+function describeReplaced(view: View, snapshots: readonly BackupSnapshot[]): string[] {
+  const isReplaced = (snapshot: BackupSnapshot) => {
+    const records = (snapshot.VolumeIDs ?? []).flatMap((id) => view.get('volumeRecord', id) ?? []);
+    return !isInHistory(snapshot, records, END_OF_TIME);
+  };
+  if (!snapshots.some(isReplaced)) return [];
+  return ['The newest backup has data that a restore, an import or a failover has replaced since.'];
 }
 
 /** Throws if a volume has no backup only because of an upgrade. That is no evidence against the backups. */
@@ -109,7 +119,8 @@ function rejectUpgraded(view: View, spec: ServiceSpec, volume: string, snapshots
 
 /**
  * Returns the newest archive of each volume of a service, and its newest dump. A kind that its backups no longer
- * include is left out. Only the present volumes count, and not earlier ones with the same name.
+ * include is left out. Only the present volumes count, and not earlier ones with the same name. As in a recovery, it does
+ * not matter whether a restore or a failover has discarded the writes in a backup.
  */
 function newestBackupOf(view: View, spec: ServiceSpec, snapshots: readonly BackupSnapshot[]): BackupSnapshot[] {
   const newest = new Map<string | undefined, BackupSnapshot>();
@@ -120,7 +131,7 @@ function newestBackupOf(view: View, spec: ServiceSpec, snapshots: readonly Backu
     const isOfVolume = (snapshot: BackupSnapshot) =>
       hasDataOf(snapshot, spec, name) &&
       records.some(({ ID }) => snapshot.VolumeIDs?.includes(ID)) &&
-      isInHistory(snapshot, records, END_OF_TIME) &&
+      !records.some((record) => hasFilesBeforeUpgrade(snapshot, record)) &&
       // The files of one member would disagree with the others.
       (snapshot.Kind === 'dump' || !rebuildsVolumes(spec));
     const ofVolume = snapshots.filter(isOfVolume).sort((a, b) => compareText(a.Time, b.Time));
