@@ -63,9 +63,7 @@ export async function restoreCluster(
       plan,
     );
     if (request.IsRehearsal)
-      printPlain(
-        'The services get their real secrets, so they can still reach outside systems, such as a mail server.',
-      );
+      printPlain('The services get their real secrets, so they cannot connect to anything outside the cluster.');
     if (flags.dryRun) return;
     if (!flags.yes) await confirm('Restore this?');
     report(name, 'restoring the cluster state');
