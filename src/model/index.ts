@@ -1211,7 +1211,14 @@ export {
   type UsageReport,
   usageSteps,
 } from './usage.ts';
-export { type Branch, discardingBranches, isAncestorAt, type SavedState, withBranch } from './volume/branches.ts';
+export {
+  type Branch,
+  discardingBranches,
+  isAncestorAt,
+  isBeforeLastUpgrade,
+  type SavedState,
+  withBranch,
+} from './volume/branches.ts';
 export {
   type CopyEvent,
   type CopyState,

@@ -61,6 +61,11 @@ export function predatesUpgrade(branches: readonly Branch[], state: SavedState, 
   return isAncestorAt(throughUpgrades(branches), state, time) && !isAncestorAt(branches, state, time);
 }
 
+/** Reports whether a state is from before the last upgrade, so that only the earlier version can open it. */
+export function isBeforeLastUpgrade(branches: readonly Branch[], state: SavedState): boolean {
+  return indexOfBranch(branches, state) < branches.findLastIndex(({ IsUpgrade }) => IsUpgrade);
+}
+
 /**
  * Returns -1 for the data from before the first branch. The generation takes precedence, because the last snapshot before a
  * restore is only milliseconds older than the next branch, and the two times come from the clocks of different nodes.

@@ -19,6 +19,7 @@ import {
   advise,
   COMMAND,
   copyHolderOf,
+  isBeforeLastUpgrade,
   type Node,
   nameOf,
   newId,
@@ -147,11 +148,25 @@ const failover: MoveKind<OperationPlan> = {
       WritesMissingSince: timeOfDay(view, copy.confirmedAt),
       Replicas: Spec.MovedSlots.map(({ ServiceID, Slot }) => `${names.get(ServiceID)}.${Slot}`),
       Services: [...names.values()],
-      ...warningFields([...warnings, ...ofCopy]),
+      ...warningFields([...warnings, ...ofCopy, ...upgradeWarnings(view, Spec, copy.confirmedAt)]),
       NeedsConfirmation: true,
     };
   },
 };
+
+/** Warns if a standby has not yet received the data that the upgrade of a database has written. */
+function upgradeWarnings(view: View, { Volumes, Stack = '' }: VolumeOperation['Spec'], copiedAt: Instant) {
+  const copy = { Time: timeOfDay(view, copiedAt) };
+  const records = Volumes.flatMap(({ RecordID = '' }) => view.get('volumeRecord', RecordID) ?? []);
+  const outdated = records.filter(({ Branches = [] }) => isBeforeLastUpgrade(Branches, copy));
+  return outdated.map(({ Name }) =>
+    warning(
+      'data-at-risk',
+      Name,
+      advise`the copy of ${Name} is from before its upgrade, so the new version fails on it; a deployment in progress is then rolled back, and otherwise run: ${{ Kind: 'roll-back-stack', Stack }}`,
+    ),
+  );
+}
 
 /** The name is that of a service, or else that of a volume, which no service needs to use. */
 function findPromotionSubject(

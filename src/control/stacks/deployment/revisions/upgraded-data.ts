@@ -3,6 +3,7 @@ import {
   databaseMountOf,
   databaseOf,
   findDataObstacle,
+  isBeforeLastUpgrade,
   labelValue,
   type ServiceSpec,
   type StoredStack,
@@ -17,6 +18,18 @@ export function hasUpgradedData(live: ServiceSpec = {}, earlier: ServiceSpec = {
     return false;
   const hasSameVolume = databaseMountOf(live)?.Source === databaseMountOf(earlier)?.Source;
   return hasSameVolume && labelValue(live, 'ruche.database') !== 'self-upgrading';
+}
+
+/**
+ * Reports whether the data of a database is from before its upgrade again, as after a failover to a standby that had
+ * not yet received the upgraded data.
+ */
+export function hasLostUpgrade(view: View, live: ServiceSpec = {}): boolean {
+  const records = [...view.find('volumeRecord', 'volume', databaseMountOf(live)?.Source ?? '')];
+  return records.some(({ Branches = [] }) => {
+    const start = Branches.at(-1)?.From;
+    return start !== undefined && isBeforeLastUpgrade(Branches, start);
+  });
 }
 
 /** Returns the names of the services whose data has been upgraded since a revision. */

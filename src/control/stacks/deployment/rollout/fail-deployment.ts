@@ -37,7 +37,7 @@ import { compareStack, matches, type ServiceChange } from '../revisions/compare.
 import { putDeployment } from '../revisions/deployments.ts';
 import { contentOf, latestRecord, withLatestRecord } from '../revisions/lookup.ts';
 import { mayConvertData, mayHaveConvertedData } from '../revisions/stack-volumes.ts';
-import { hasUpgradedData } from '../revisions/upgraded-data.ts';
+import { hasLostUpgrade, hasUpgradedData } from '../revisions/upgraded-data.ts';
 import { adviseMembers } from './cluster-members.ts';
 import {
   describeUnusable,
@@ -89,11 +89,17 @@ export function failDeployment(view: View, failed: StoredStack, failure: Deploym
     .filter(({ name, live, desired, hasOtherFiles }) => {
       return wasWritten(name) || hasOtherFiles || desired === undefined || !matches(live, desired);
     });
-  const unsafe = changes.filter(
-    ({ name, live, desired }) =>
-      started.get(name)?.HasTouchedData || (live !== undefined && mayHaveConvertedData(view, live, desired)),
+  const lost = changes.filter(
+    ({ live, desired }) => hasUpgradedData(live?.Spec, desired?.Spec) && hasLostUpgrade(view, live?.Spec),
   );
-  const observed = withoutSnapshotsOfWorkers(view, observePreReleaseSnapshots(view, stack), now);
+  const unsafe = changes
+    .filter((change) => !lost.includes(change))
+    .filter(
+      ({ name, live, desired }) =>
+        started.get(name)?.HasTouchedData || (live !== undefined && mayHaveConvertedData(view, live, desired)),
+    );
+  const corrected = lost.map(({ name }) => name).reduce(withLostUpgrade, stack);
+  const observed = withoutSnapshotsOfWorkers(view, observePreReleaseSnapshots(view, corrected), now);
   const Data = automaticDataRollback(view, observed);
   const explained = describeUnusable(observed, [...started.keys()].filter(wasWritten)).reduce(withNote, observed);
   const unprotected = unsafe.filter(({ name }) => !Data?.Services.includes(name));
@@ -177,6 +183,16 @@ function describeLeftovers(stack: StoredStack): Explanation[] {
   return [
     advise`Only the changes of this release are undone. An earlier failed release has changed ${formatList(Leftovers)}. To undo that too, run "${rollbackOf(stack)}".`,
   ];
+}
+
+/** Returns the start of the note that reports the upgrade of a service's data. */
+export const upgradeNoteOf = (service: string): string => `${service} has the data in `;
+
+/** Replaces the note that reports an upgrade, which is no longer true. */
+function withLostUpgrade(stack: StoredStack, service: string): StoredStack {
+  const { Notes = [] } = latestRecord(stack);
+  const kept = withLatestRecord(stack, { Notes: Notes.filter((note) => !note.startsWith(upgradeNoteOf(service))) });
+  return withNote(kept, `${service} continues with data from before its upgrade, so repeat the upgrade.`);
 }
 
 /** Explains why a release stays after an upgrade. The note about that upgrade already names the rollback with data. */

@@ -1,6 +1,8 @@
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { ComposeWorld } from '../../../../../../test/support/control/compose-world.ts';
-import { type DatabaseName, databaseOf, parseServer } from '../../../../../model/index.ts';
+import { type DatabaseName, databaseOf, parseServer, withBranch } from '../../../../../model/index.ts';
+import { timeOfDay } from '../../../../runtime/write-context.ts';
+import { putIfUnchanged } from '../../../../runtime/writes.ts';
 import type { DeploymentPlan } from '../../index.ts';
 import { changedDatabases, databaseQueries } from './database-files.ts';
 
@@ -23,6 +25,13 @@ class DatabaseWorld extends ComposeWorld {
       .flatMap((each) => databaseQueries(proposed, each.change, each.server))
       .flatMap(({ service, target }) => (server === undefined ? [] : { service, directory: target + path, server }));
     return { servers: new Map(changes.map((each) => [each.change.name, each.server])), found };
+  }
+
+  /** The services for which the next deployments get `--upgrade-data`. */
+  upgradedData: string[] | undefined;
+
+  override start(...[services, rest, pins]: Parameters<ComposeWorld['start']>) {
+    return super.start(services, { ...rest, ...(this.upgradedData && { UpgradedData: this.upgradedData }) }, pins);
   }
 
   /** Deploys a release such as `PostgreSQL 17`, with the paths of its official image. */
@@ -78,6 +87,34 @@ test('an image that upgrades its data can opt out, but not of a downgrade', () =
   const world = worldWith('PostgreSQL 15');
   expect(() => world.release('PostgreSQL 14', { deploy })).toThrow('cannot open');
   expect(world.release('PostgreSQL 17', { deploy }).questions).toEqual([]);
+});
+
+test.each([
+  ['before', 'rolled-back', '15', 'repeat the upgrade'],
+  ['after', 'failed', '17', 'has the data in PostgreSQL 17'],
+])('an upgrade that fails on a copy from %s its switch ends as %s', (when, state, version, note) => {
+  const world = worldWith('PostgreSQL 15');
+  const beforeUpgrade = timeOfDay(world.view, world.now);
+  world.upgradedData = ['shop_db'];
+  const finish = vi.spyOn(world, 'finish').mockReturnValueOnce({ ...world.record, State: 'succeeded' });
+  world.release('PostgreSQL 17');
+  finish.mockRestore();
+  for (let second = 0; !world.stack.Deployment.Upgrades?.[0]?.IsSwitched; second++) {
+    expect(second).toBeLessThan(60);
+    world.step();
+  }
+
+  world.step();
+  const [record = expect.unreachable()] = world.view.find('volumeRecord', 'volume', 'shop_data');
+  const now = timeOfDay(world.view, world.now);
+  const failover = { Generation: record.Generation, At: now, From: { Time: when === 'before' ? beforeUpgrade : now } };
+  world.commit(putIfUnchanged('volumeRecord', { ...record, Branches: withBranch(record.Branches, failover) }));
+  world.cancel();
+  const { State, Notes = [] } = world.finish(() => world.step());
+  expect([State, databaseOf(world.named('db').Spec)?.version]).toEqual([state, version]);
+  expect(Notes.filter((each) => /has the data in|repeat the upgrade/.test(each))).toEqual([
+    expect.stringContaining(note),
+  ]);
 });
 
 test('PostgreSQL 18 is refused the mount of earlier versions, with the line that works', () => {
