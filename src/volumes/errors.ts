@@ -14,6 +14,11 @@ export const volumeDataError = defineErrors({
     kind: 'internal',
     message: ({ node, reason }: { node: string; reason: string }) => `on ${node}, ${reason}`,
   },
+  'restored-login-rejected': {
+    kind: 'conflict',
+    message: ({ name, variables }: { name: string; variables: string }) =>
+      `${name} rejects a login with the present ${variables}, because the restored data has the accounts of its time; give the account that value with ALTER USER or CREATE USER`,
+  },
   'standby-failed': {
     kind: 'internal',
     message: ({ reason }: { reason: string }) => reason,

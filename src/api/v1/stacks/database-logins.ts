@@ -36,7 +36,8 @@ interface LoginChange {
 
 /**
  * Tries the new logins of an authorized plan, and returns a question for each one that cannot be tried. A rollback must
- * not depend on the server, so it only gets the questions.
+ * not depend on the server, so it only gets the questions. That includes one with data, because an account is changed before
+ * its release, and so before that release's snapshot.
  *
  * @throws {RucheError} `database-login-rejected`
  */
@@ -45,8 +46,6 @@ export async function checkPlannedLogins(
   { view, proposed, submission }: DeploymentPlan,
   signal: AbortSignal,
 ): Promise<Finding[]> {
-  // The restored data has the passwords of its own revision.
-  if (proposed.restores !== undefined) return [];
   const changes = submission.changes.flatMap(({ live, desired }) => {
     if (live === undefined || desired === undefined || replicatesItself(desired.Spec)) return [];
     return { live, next: desired.Spec, logins: changedLogins(live.Spec, desired.Spec, payloadReader(proposed.view)) };

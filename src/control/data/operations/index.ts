@@ -37,7 +37,7 @@ export {
   uploadRenewal,
 } from './requests.ts';
 export { findOriginal, knowsLastGeneration, planRestore, type RestorePlan, restoredNames } from './restore-plan.ts';
-export { rejectFilesBeforeUpgrade, requireOpenableData } from './restored-databases.ts';
+export { rejectFilesBeforeUpgrade, requireOpenableData, restoredDatabases } from './restored-databases.ts';
 export { planDataRollback } from './rollback-plan.ts';
 export { type SendHolders, snapshotHoldJob } from './snapshot-holds.ts';
 export { startObstacle } from './start.ts';

@@ -98,7 +98,7 @@ export function rejectFilesBeforeUpgrade(
 }
 
 /** Returns the servers that an operation starts with their present spec. A stopped service can get another image first. */
-function restoredDatabases(view: View, Spec: VolumeOperation['Spec']): RestoredDatabase[] {
+export function restoredDatabases(view: View, Spec: VolumeOperation['Spec']): RestoredDatabase[] {
   const deployment = view.get('stack', stackId(Spec.Stack ?? ''))?.Deployment;
   const returnsWithImage = deployment?.Data !== undefined && deployment.Phase !== 'ended';
   if (returnsWithImage || !hasFeatureLevel(view, LEVEL_0_7)) return [];

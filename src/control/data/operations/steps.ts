@@ -82,6 +82,8 @@ export interface VolumeOperationIo {
    * command.
    */
   load: Step;
+  /** Rejects if a restored database does not accept a login that its variables have got since its data was saved. */
+  checkLogins: Step;
   /** Undoes the swap. */
   revert: Step;
   /** Deletes the staged volumes. */

@@ -42,6 +42,7 @@ const onTarget = { findLoss: restore.findDownTarget, onFailure: 'abort' } as con
 const stopping: Transition = { ...onTarget, dueAt: whenStopped, next: 'swapping' };
 const swapping: Transition = { io: 'swap', conclude: restore.handOver, next: 'starting', onFailure: 'retry' };
 const starting: Transition = { dueAt: start.dueAt, conclude: start.conclude, next: 'complete', onFailure: 'report' };
+const startingRestored: Transition = { ...starting, io: 'checkLogins', attempts: 3 };
 /** A move never changes its source, so until the tasks start on the target, any failure can abort it. */
 const onSource = { findLoss: move.findLoss, onFailure: 'abort' } as const;
 const onStandby = { findLoss: failover.findLoss, onFailure: 'abort' } as const;
@@ -86,14 +87,14 @@ const TRANSITIONS: Record<VolumeSource['Kind'], Partial<Record<OperationPhase, T
     staging: { ...onTarget, io: 'unpack', attempts: 3, next: 'stopping' },
     stopping,
     swapping,
-    starting,
+    starting: startingRestored,
   },
   'local-snapshot': {
     staging: { ...onTarget, io: 'clone', attempts: 3, next: 'stopping' },
     stopping: { ...stopping, next: 'finishing' },
     finishing: { ...onTarget, io: 'preserve', attempts: 2, next: 'swapping' },
     swapping,
-    starting,
+    starting: startingRestored,
   },
   upload: {
     // The manager that receives the archive completes this phase. The leader only notices if that manager is gone.
@@ -126,7 +127,7 @@ const TRANSITIONS: Record<VolumeSource['Kind'], Partial<Record<OperationPhase, T
     // Restart the task after the load, because it may have cached what it read from the empty volumes.
     restarting: { dueAt: whenStopped, next: 'resuming', onFailure: 'revert' },
     resuming: { ...awaitingLoader, conclude: dump.concludeResumption, next: 'starting' },
-    starting,
+    starting: startingRestored,
     reverting: {
       dueAt: whenStopped,
       io: 'revert',

@@ -1,0 +1,60 @@
+import { expect, test } from 'vitest';
+import { ComposeWorld } from '../../../test/support/control/compose-world.ts';
+import { findOperation } from '../../control/index.ts';
+import type { ContainerId, LoginAttempt } from '../../model/index.ts';
+import { requireRestoredLogins } from './restored-logins.ts';
+
+const dataDirectory = '/var/lib/postgresql/data';
+const image = { volumes: [dataDirectory], database: 'PostgreSQL', databaseVersion: '17', dataDirectory } as const;
+const volumes = [`data:${dataDirectory}`];
+
+const withVariable = (POSTGRES_PASSWORD: string) => (world: ComposeWorld) =>
+  world.up({ db: { volumes, environment: { POSTGRES_PASSWORD } } });
+
+const withSecret = (world: ComposeWorld) =>
+  world.up(
+    { db: { volumes, secrets: ['pw'], environment: { POSTGRES_PASSWORD_FILE: '/run/secrets/pw' } } },
+    { top: { secrets: { pw: { file: './pw' } } }, files: { pw: 'old' } },
+  );
+
+function rotate(world: ComposeWorld) {
+  world.startRotation('new');
+  world.finishOperation();
+}
+
+type Change = (world: ComposeWorld) => unknown;
+
+/** Restores data that accepts only one password, and that was saved between two changes. */
+function restore(before: Change, after: Change, accepted: string) {
+  const world = new ComposeWorld({ db: image });
+  before(world);
+  world.run(5);
+  const snapshot = world.snapshot('db', 'files');
+  world.run(5);
+  after(world);
+  world.startRestore(snapshot);
+  world.work(30);
+  const task = world.assignedTask(world.named('db').ID);
+  const Status = { ...task.Status, ContainerStatus: { ContainerID: 'db' as ContainerId } };
+  world.commit({ preconditions: [], changes: [{ kind: 'put', table: 'task', object: { ...task, Status } }] });
+  const { Spec } = findOperation(world.view, 'op') ?? expect.unreachable();
+  const tryLogin = async (_node: string, _container: string, { password }: LoginAttempt) =>
+    password === accepted ? ('accepted' as const) : ('rejected' as const);
+  const ports = { clock: world.clock, view: world.view, nodes: { tryLogin } };
+  return requireRestoredLogins(ports, Spec, new AbortController().signal);
+}
+
+test.each([
+  ['POSTGRES_PASSWORD', withVariable('old'), withVariable('new')],
+  ['POSTGRES_PASSWORD_FILE', withSecret, rotate],
+])('a restore fails if its data rejects a %s that has changed since', async (variable, before, after) => {
+  await expect(restore(before, after, 'old')).rejects.toThrow(`shop_db rejects a login with the present ${variable},`);
+  await expect(restore(before, after, 'new')).resolves.toBeUndefined();
+});
+
+test.each([
+  ['variable', withVariable('old')],
+  ['secret', withSecret],
+])('a restore succeeds with a %s that was already outdated when the data was saved', async (_kind, before) => {
+  await expect(restore(before, () => undefined, 'other')).resolves.toBeUndefined();
+});
