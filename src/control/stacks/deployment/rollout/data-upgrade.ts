@@ -23,7 +23,7 @@ import { isKnownReady, isLive, SECOND_COPY_MESSAGE } from '../../../replicas/tas
 import type { WriteContext } from '../../../runtime/write-context.ts';
 import { findOperation } from '../../../volumes/records/index.ts';
 import { contentOf, latestRecord, nameOfSpec, servicesOfStack, withLatestRecord } from '../revisions/lookup.ts';
-import { describeDataRollback, failDeployment, stopDeployment, upgradeNoteOf, withNote } from './fail-deployment.ts';
+import { describeDataRollback, failDeployment, stopDeployment, withNote } from './fail-deployment.ts';
 import { withDeployment, withPause, withState } from './progress.ts';
 import { lacksSecondCopy, readRolloutState } from './rollout-state.ts';
 import type { Batch } from './write-batch.ts';
@@ -170,7 +170,7 @@ function switchService(before: StoredStack, upgrade: DataUpgrade, operation: Vol
 }
 
 function describeResult(stack: StoredStack, { Service, From, To }: DataUpgrade): Explanation {
-  const result = `${upgradeNoteOf(Service)}${To}, with the same number of rows in each table. That of ${From} stays in the trash for seven days.`;
+  const result = `${Service} has the data in ${To}, with the same number of rows in each table. That of ${From} stays in the trash for seven days.`;
   return joinAdvice([result, describeDataRollback(stack) ?? []].flat(), ' ');
 }
 

@@ -98,7 +98,7 @@ export function failDeployment(view: View, failed: StoredStack, failure: Deploym
       ({ name, live, desired }) =>
         started.get(name)?.HasTouchedData || (live !== undefined && mayHaveConvertedData(view, live, desired)),
     );
-  const corrected = lost.map(({ name }) => name).reduce(withLostUpgrade, stack);
+  const corrected = lost.map(describeLostUpgrade).reduce(withNote, stack);
   const observed = withoutSnapshotsOfWorkers(view, observePreReleaseSnapshots(view, corrected), now);
   const Data = automaticDataRollback(view, observed);
   const explained = describeUnusable(observed, [...started.keys()].filter(wasWritten)).reduce(withNote, observed);
@@ -185,14 +185,9 @@ function describeLeftovers(stack: StoredStack): Explanation[] {
   ];
 }
 
-/** Returns the start of the note that reports the upgrade of a service's data. */
-export const upgradeNoteOf = (service: string): string => `${service} has the data in `;
-
-/** Replaces the note that reports an upgrade, which is no longer true. */
-function withLostUpgrade(stack: StoredStack, service: string): StoredStack {
-  const { Notes = [] } = latestRecord(stack);
-  const kept = withLatestRecord(stack, { Notes: Notes.filter((note) => !note.startsWith(upgradeNoteOf(service))) });
-  return withNote(kept, `${service} continues with data from before its upgrade, so repeat the upgrade.`);
+/** Corrects the note with which the deployment has reported an upgrade. */
+function describeLostUpgrade({ name }: ServiceChange): string {
+  return `${name} has since lost that upgraded data, and continues with a copy from before. Repeat the upgrade.`;
 }
 
 /** Explains why a release stays after an upgrade. The note about that upgrade already names the rollback with data. */

@@ -90,8 +90,8 @@ test('an image that upgrades its data can opt out, but not of a downgrade', () =
 });
 
 test.each([
-  ['before', 'rolled-back', '15', 'repeat the upgrade'],
-  ['after', 'failed', '17', 'has the data in PostgreSQL 17'],
+  ['before', 'rolled-back', '15', 'Repeat the upgrade'],
+  ['after', 'failed', '17', 'cannot open the upgraded data'],
 ])('an upgrade that fails on a copy from %s its switch ends as %s', (when, state, version, note) => {
   const world = worldWith('PostgreSQL 15');
   const beforeUpgrade = timeOfDay(world.view, world.now);
@@ -112,9 +112,7 @@ test.each([
   world.cancel();
   const { State, Notes = [] } = world.finish(() => world.step());
   expect([State, databaseOf(world.named('db').Spec)?.version]).toEqual([state, version]);
-  expect(Notes.filter((each) => /has the data in|repeat the upgrade/.test(each))).toEqual([
-    expect.stringContaining(note),
-  ]);
+  expect(Notes).toContainEqual(expect.stringContaining(note));
 });
 
 test('PostgreSQL 18 is refused the mount of earlier versions, with the line that works', () => {
