@@ -78,7 +78,6 @@ export const planSchema = Type.Object(
         /** Number of entries that managers keep after a snapshot. By default they keep few, so that snapshots are sent. */
         slowFollowerEntries: Type.Optional(Type.Integer({ minimum: 1 })),
         historyLimit: Type.Integer(),
-        /** The feature level that the hosts support at the start. The default is the first one. */
       },
       { additionalProperties: false },
     ),
