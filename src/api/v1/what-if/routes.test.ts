@@ -28,6 +28,13 @@ test('lists the node that a service is pinned to as a single point of failure', 
   expect(body).toMatchObject({ Survives: false, NodesTried: 3, Nodes: [{ ID: 'node1', Risks: [{ Kind: 'down' }] }] });
 });
 
+test("does not call a clone's node a single point of failure", async () => {
+  const Labels = { 'com.docker.stack.namespace': 'shop--clone-0a1b2c' };
+  const get = await serve(3, 1, { ...placed({ Constraints: ['node.id==node1'] }), Labels });
+  expect((await get('resilience')).body).toMatchObject({ Survives: true, Nodes: [] });
+  expect((await get('what-if?lose=node1')).body).toMatchObject({ Survives: true, Services: [], Risks: [] });
+});
+
 test('reports missing replicas without calling them an outage', async () => {
   const get = await serve(3, 3, placed({ MaxReplicas: 1 }));
   const { body } = await get('what-if?lose=node2');

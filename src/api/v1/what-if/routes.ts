@@ -25,7 +25,13 @@ import { readProtection } from '../volumes/protection.ts';
 import { DomainAnalysis, worstPerHost } from './domains.ts';
 import { RecentSurveys } from './recent-surveys.ts';
 import { describePrediction, findRisks } from './report.ts';
-import { type PredictionWithStandbys, predictWithStandbys, type Relocation, relocationsOf } from './standbys.ts';
+import {
+  isLasting,
+  type PredictionWithStandbys,
+  predictWithStandbys,
+  type Relocation,
+  relocationsOf,
+} from './standbys.ts';
 
 /** Each analysis holds a copy of the state's indexes, so further requests wait. */
 const MAX_CONCURRENT_SCENARIOS = 2;
@@ -107,7 +113,7 @@ export function whatIfHandlers(ports: ApiPorts) {
 function unconvergedNames(view: View, permissions: Permissions | undefined): string[] {
   const isShort = (service: Service) => {
     const { RunningTasks, DesiredTasks } = serviceStatus(view, service);
-    return !isJob(service.Spec) && RunningTasks < DesiredTasks;
+    return !isJob(service.Spec) && isLasting(service) && RunningTasks < DesiredTasks;
   };
   const services = [...visibleView(view, permissions).list('service')];
   return services

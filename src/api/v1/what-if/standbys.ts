@@ -12,7 +12,7 @@ import {
   stackOf,
   standbyGroupsOn,
 } from '../../../control/index.ts';
-import type { Service, VolumeOperation } from '../../../model/index.ts';
+import { type Service, stackOfClone, type VolumeOperation } from '../../../model/index.ts';
 import { HIDDEN_REASON, type ProtectionSource, standbyStatus } from '../../../status/index.ts';
 import type { View } from '../../../store/index.ts';
 
@@ -30,7 +30,12 @@ export interface PredictionWithStandbys extends Prediction {
   readonly relocations: readonly Relocation[];
 }
 
-/** Predicts a scenario in which each standby is promoted if possible. The result has only the services that the caller may see. */
+/** A clone is removed when its node goes, so its services are never at risk. */
+export function isLasting(service: Service): boolean {
+  return stackOfClone(stackOf(service)) === undefined;
+}
+
+/** Predicts a scenario in which each standby is promoted if possible. The result has only the lasting services that the caller may see. */
 export function* predictWithStandbys(
   forecast: Forecast,
   scenario: Scenario,
@@ -59,7 +64,7 @@ export function* predictWithStandbys(
   return {
     quorum,
     // All services compete for the nodes, but a user learns only what happens to their own.
-    services: services.filter(({ service }) => isVisible(stackOf(service))),
+    services: services.filter(({ service }) => isVisible(stackOf(service)) && isLasting(service)),
     relocations: candidates.map((candidate) => ({
       ...candidate,
       obstacle: quorum.holds ? obstacles.get(candidate.group) : 'that needs a quorum of managers',
