@@ -4,7 +4,7 @@ import { backupsOf, localSnapshotsOf, type ResponseOf, v1 } from '../../contract
 import type { BackupSnapshot } from '../../model/index.ts';
 import { type ConnectionOptions, resolveDaemon } from '../connection.ts';
 import type { ListFlags } from '../options.ts';
-import { formatUtcTime, printJson, printNote, printPlain, printTable } from '../output.ts';
+import { printJson, printNote, printPlain, printTable } from '../output.ts';
 import { START_OPTIONS } from './operation.ts';
 import { shortId, UNVERIFIED_NOTE } from './output.ts';
 
@@ -78,7 +78,8 @@ function printSnapshots(snapshots: readonly BackupSnapshot[]): void {
   const hasSeveralClusters = new Set(snapshots.map(({ ClusterID }) => ClusterID)).size > 1;
   const rows = snapshots.map(({ ID, Time, Kind, Service, Slot, Volume, Hostname, SizeBytes, ClusterID, Local }) => [
     shortId(ID),
-    formatUtcTime(Time),
+    // With whole seconds, `--at` and this time would choose the snapshot before.
+    new Date(Time).toISOString(),
     Service === undefined ? '-' : `${Service}${Slot ? `.${Slot}` : ''}`,
     Volume ?? (Kind === 'cluster' ? '(cluster state)' : `(${Kind})`),
     Hostname || '-',
