@@ -11,6 +11,7 @@ import { requiresMariadb } from '../../support/mariadb.ts';
 import { requiresPostgres } from '../../support/postgres.ts';
 import { createFastRepository } from '../../support/restic-repository.ts';
 import { withShortMonitor } from '../../support/short-waits.ts';
+import { appliesIf } from '../../support/skip.ts';
 
 const requirements = { ...requiresRestic, ...requiresPostgres, ...requiresMariadb, ...requiresMicromamba };
 
@@ -172,7 +173,9 @@ describe('the restore of a dump', { ...requirements, timeout: 400_000 }, () => {
       await expectOwnPasswords(`${stack}-staging`, 'staged');
     });
 
-    test('is chosen instead of the files, which are refused', { skip: stack !== 'mariadb' }, async () => {
+    const mariadbOnly = appliesIf(stack === 'mariadb', 'runs only with MariaDB');
+
+    test('is chosen instead of the files, which are refused', mariadbOnly, async () => {
       const restore = (id = '') =>
         ruche(`volume restore ${stack}_db --snapshot ${id} --to-stack ${stack}-staging --yes`);
       const files = (await snapshots(`${stack}_db`)).findLast(({ Kind }) => Kind === 'files');
@@ -187,7 +190,7 @@ describe('the restore of a dump', { ...requirements, timeout: 400_000 }, () => {
       expect(await sql(`${stack}-staging`, server.admin, 'live')).toBe('copied');
     });
 
-    test('is needed if the first deployment has other passwords', { skip: stack !== 'mariadb' }, async () => {
+    test('is needed if the first deployment has other passwords', mariadbOnly, async () => {
       const target = `${stack}-later`;
       const files = (await snapshots(`${stack}_db`)).findLast(({ Kind }) => Kind === 'files');
       await ruche(`volume restore ${stack}_db --snapshot ${files?.ID} --to-stack ${target} --yes`);
@@ -199,13 +202,15 @@ describe('the restore of a dump', { ...requirements, timeout: 400_000 }, () => {
       await ruche(`stack rm ${target} --yes`);
     });
 
-    test('fails if the database of that stack is missing from the dump', { skip: stack === 'mysql' }, async () => {
+    const exceptMysql = appliesIf(stack !== 'mysql', 'does not run with MySQL');
+
+    test('fails if the database of that stack is missing from the dump', exceptMysql, async () => {
       await deployWith(`${stack}-staging`, stack === 'mariadb' ? 'live' : 'staged', 'other');
       const restoring = ruche(`volume restore ${stack}_db --snapshot ${saved} --to-stack ${stack}-staging --yes`);
       await expect(restoring).rejects.toThrow(/other, which this stack uses.*as they were before/s);
     });
 
-    test('keeps the passwords of a preview', { skip: stack === 'mysql' }, async () => {
+    test('keeps the passwords of a preview', exceptMysql, async () => {
       // These files are newer than the dump.
       await ruche(`backup now ${stack}_db --files`);
       await ruche(`stack previews enable ${stack} --yes`);

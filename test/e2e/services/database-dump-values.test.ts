@@ -11,6 +11,7 @@ import { LabSwarm } from '../../support/lab-swarm.ts';
 import { requiresMariadb } from '../../support/mariadb.ts';
 import { createFastRepository } from '../../support/restic-repository.ts';
 import { withShortMonitor } from '../../support/short-waits.ts';
+import { appliesIf } from '../../support/skip.ts';
 
 const ODD_TABLE = '`a ``b\\n\'; "c`';
 
@@ -105,7 +106,9 @@ describe('a built-in dump', { ...requiresRestic, ...requiresMariadb, ...requires
       expect(await sql('select a.n - z.n from a_count a, z_count z')).toBe('0');
     });
 
-    test('keeps histories, sequences and the rows of other engines', { skip: stack !== 'mariadb' }, async () => {
+    const mariadbOnly = appliesIf(stack === 'mariadb', 'runs only with MariaDB');
+
+    test('keeps histories, sequences and the rows of other engines', mariadbOnly, async () => {
       await sql(`create table prices (f float) with system versioning; create sequence numbers nocache;
         create table rates (id int primary key, f float, since timestamp(6) as row start, until timestamp(6) as row end,
           period for system_time (since, until)) with system versioning;

@@ -13,6 +13,7 @@ import { requiresMariadb } from '../../support/mariadb.ts';
 import { requiresPostgres } from '../../support/postgres.ts';
 import { createFastRepository } from '../../support/restic-repository.ts';
 import { withShortMonitor } from '../../support/short-waits.ts';
+import { appliesIf } from '../../support/skip.ts';
 import { OPERATION_TIMEOUT_MS } from '../../support/timing.ts';
 
 const PASSWORD = 'a "b$ c';
@@ -126,7 +127,9 @@ describe('a recognized database', {
       expect(await sql('select note from orders order by id')).toBe('seed\nbefore\nlast');
     });
 
-    test('has no dump without one of its databases', { skip: stack !== 'postgres' }, async () => {
+    const postgresOnly = appliesIf(stack === 'postgres', 'runs only with PostgreSQL');
+
+    test('has no dump without one of its databases', postgresOnly, async () => {
       await sql('alter database other allow_connections false');
       await expect(ruche(`backup now ${db} --dump`)).rejects.toThrow('the database other allows no connections');
 
@@ -136,7 +139,9 @@ describe('a recognized database', {
       expect(await sql('\\connect other\nselect note from notes')).toBe('né 🐝');
     });
 
-    test('keeps the history of a system-versioned table', { skip: stack !== 'mariadb' }, async () => {
+    const mariadbOnly = appliesIf(stack === 'mariadb', 'runs only with MariaDB');
+
+    test('keeps the history of a system-versioned table', mariadbOnly, async () => {
       await sql('create table prices (cents int) with system versioning; insert into prices values (1)');
       await sql('update prices set cents = 2');
       await ruche(`backup now ${db} --dump`);
@@ -144,7 +149,7 @@ describe('a recognized database', {
       expect(await sql('select cents from prices for system_time all order by cents')).toBe('1\n2');
     });
 
-    test('has no dump without its accounts', { skip: stack !== 'mariadb' }, async () => {
+    test('has no dump without its accounts', mariadbOnly, async () => {
       await docker(`service update --env-add MARIADB_RANDOM_ROOT_PASSWORD=yes ${db}`);
       await expect(ruche(`backup now ${db} --dump`)).rejects.toThrow('the password of root is random');
     });
