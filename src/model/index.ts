@@ -1143,6 +1143,7 @@ export {
 export {
   errorReasonOf,
   isExitReason,
+  isFailedCheckReason,
   isHealthReason,
   type TaskErrorReason,
   type TaskReason,

@@ -10,6 +10,7 @@ import type {
 } from '../../model/index.ts';
 import type { PortCheck } from '../probes/port-tracker.ts';
 import type { ContainerInfo } from './container-info.ts';
+import type { CheckLimits } from './overdue-check.ts';
 
 /** An engine operation. Only one runs per task at a time. `inspect` determines what a failed step left behind. */
 export type StepKind = 'pull' | 'create' | 'start' | 'stop' | 'remove' | 'inspect';
@@ -54,6 +55,8 @@ export type TaskEvent =
   | { readonly kind: 'probed'; readonly statuses: ProbeStatuses }
   /** The agent has run the health check itself. */
   | { readonly kind: 'healthChecked'; readonly health: 'healthy' | 'unhealthy' }
+  /** The health check still fails, although its server is up. `text` is shown to users. */
+  | { readonly kind: 'healthOverdue'; readonly text: string }
   | { readonly kind: 'hookEnded'; readonly hook: HookKind; readonly result: HookResult }
   /** The engine has sent a signal to the container, or it may have done so unnoticed. */
   | { readonly kind: 'signaled' }
@@ -100,6 +103,8 @@ export interface TaskPolicy {
   readonly hooks?: Readonly<Record<HookKind, readonly ContainerCommand[] | undefined>> & {
     readonly preStopTimeoutMs: number;
   };
+  /** Absent unless the task starts as under Compose. */
+  readonly checkLimits?: CheckLimits;
   /** Set if the managers need to know whether a clean exit was the end of the task's work. */
   readonly mayComplete?: true;
   /** Absent if the task has no probes. */
@@ -142,6 +147,8 @@ export interface TaskMachine {
   readonly healthDeadline: Instant | undefined;
   /** The result of the agent's own health checks. It counts until the engine has one. */
   readonly earlyHealth?: 'healthy' | 'unhealthy' | undefined;
+  /** Why the first success of the health check is no longer expected. See `overdue-check.ts`. */
+  readonly overdueCheck?: string | undefined;
   /** The hooks that have ended in this process. The reason in the status covers earlier processes. */
   readonly hookResults?: Readonly<Partial<Record<HookKind, HookResult>>>;
   readonly wasSignaled?: true;

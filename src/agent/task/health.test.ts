@@ -75,7 +75,7 @@ test('reports the last failed check with truncated output', () => {
 test('reports no count for the failures of the start period', () => {
   const Log = [{ ExitCode: 2, Output: 'no response' }];
   expect(healthInfoFor({ Status: 'starting', FailingStreak: 0, Log }).healthReport).toBe(
-    'the health check failed during the start period, most recently with exit code 2: no response',
+    'the health check failed while the container was starting, most recently with exit code 2: no response',
   );
 });
 

@@ -34,6 +34,12 @@ export interface StartupCheck {
   readonly awaitsListener: boolean;
 }
 
+export interface CheckResult {
+  /** It is -1 for a command that has timed out, or that the engine could not be asked to run. */
+  readonly ExitCode: number;
+  readonly Output: string;
+}
+
 /** Swarm's error for a container stopped because of a failed health check. Clients match this exact text. */
 export const UNHEALTHY = 'dockerexec: unhealthy container';
 
@@ -89,7 +95,7 @@ export function toHealthInfo(inspect: Inspected): HealthInfo {
     health: isConclusive ? Health.Status : 'starting',
     healthTimeoutMs: healthTimeoutMs(check),
     ...(milliseconds(check.StartPeriod) === UNLIMITED_START_MS && { startupCheck: toStartupCheck(check, inspect) }),
-    ...(hasFailed ? { healthReport: describeFailure((streak ?? 1) - skippedChecks, last) } : {}),
+    ...(hasFailed ? { healthReport: describeCheckFailure(describeStreak((streak ?? 1) - skippedChecks), last) } : {}),
   };
 }
 
@@ -117,19 +123,17 @@ function milliseconds(duration: Integer | undefined): number {
   return Math.ceil(nanosToMs(duration ?? 0));
 }
 
-function describeFailure(
-  streak: number,
-  { ExitCode, Output }: { readonly ExitCode: number; readonly Output: string },
-): string {
+/** @param circumstance Continues the words "the health check failed". */
+export function describeCheckFailure(circumstance: string, { ExitCode, Output }: CheckResult): string {
   const text = Output.trim();
   const output = text.length <= MAX_OUTPUT_CHARACTERS ? text : `${text.slice(0, MAX_OUTPUT_CHARACTERS - 1)}…`;
-  if (ExitCode !== -1) return commandFailure('health-check', [describeStreak(streak), String(ExitCode)], output);
+  if (ExitCode !== -1) return commandFailure('health-check', [circumstance, String(ExitCode)], output);
   // A check that timed out or could not be run has no exit code. Its output explains why.
-  return `the health check failed ${describeStreak(streak)}, most recently${output === '' ? '' : `: ${output}`}`;
+  return `the health check failed ${circumstance}, most recently${output === '' ? '' : `: ${output}`}`;
 }
 
 function describeStreak(streak: number): string {
-  // Engines do not count the failures of the start period.
-  if (streak === 0) return 'during the start period';
+  // Engines do not count the failures of the start period, which may be Ruche's unlimited one.
+  if (streak === 0) return 'while the container was starting';
   return streak === 1 ? 'once' : `${streak} times in a row`;
 }

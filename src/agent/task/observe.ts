@@ -5,6 +5,7 @@ import {
   equalCanonical,
   failsReadiness,
   interruptionMessages,
+  isFailedCheckReason,
   isTerminal,
   type ProbeStatuses,
   parseInstant,
@@ -237,13 +238,21 @@ function observeHealth(
   if (stopCause !== undefined) return { ...machine, stopCause, healthDeadline: undefined };
   if (machine.status.Reason === 'post-start-pending') return observePostStart(machine, now);
   if (health !== 'starting' || healthTimeoutMs === undefined) return observeReadiness(machine, now);
-  const message = container.healthReport ?? HEALTH_PENDING_MESSAGE;
-  const reason = container.healthReport === undefined ? 'health-check-pending' : 'health-check-failed';
+  const { message, reason } = describeHealthWait(machine, container);
   if (machine.status.Message !== message) return transition(machine, 'starting', { message, reason, at: now });
   if (container.startupCheck !== undefined) return undefined;
   if (machine.healthDeadline === undefined) return { ...machine, healthDeadline: monotonicNow + healthTimeoutMs };
   if (monotonicNow < machine.healthDeadline) return undefined;
   return { ...machine, stopCause: unhealthy(healthTimeoutError(healthTimeoutMs)), healthDeadline: undefined };
+}
+
+function describeHealthWait(
+  { overdueCheck }: TaskMachine,
+  { healthReport }: ContainerInfo,
+): Pick<Transition, 'message' | 'reason'> {
+  if (overdueCheck !== undefined) return { message: overdueCheck, reason: 'health-check-overdue' };
+  if (healthReport !== undefined) return { message: healthReport, reason: 'health-check-failed' };
+  return { message: HEALTH_PENDING_MESSAGE, reason: 'health-check-pending' };
 }
 
 /** The wait has no deadline, because a task that is not ready keeps running. An update has a deadline of its own. */
@@ -358,7 +367,7 @@ function exitMessage(
   if (killedByReboot) return { message: HOST_RESTARTED, reason: 'host-restarted' };
   const reason = status.Reason;
   // The check did not end this container, so its last result must not hide the exit code.
-  if (reason === 'health-check-failed') return { message: HEALTH_PENDING_MESSAGE, reason: 'health-check-pending' };
+  if (isFailedCheckReason(reason)) return { message: HEALTH_PENDING_MESSAGE, reason: 'health-check-pending' };
   return reason === 'host-restarted' ? { message: STARTED_AGAIN } : { message: status.Message, reason };
 }
 

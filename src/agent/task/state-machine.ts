@@ -4,6 +4,7 @@ import {
   containerLabelValue,
   type DesiredState,
   effectiveTaskSpec,
+  hasComposeStartup,
   hasHttpRoutes,
   hasStandby,
   isMutableReference,
@@ -32,6 +33,7 @@ import {
   observe,
   shouldRun,
 } from './observe.ts';
+import { checkLimitsOf } from './overdue-check.ts';
 
 /** The backoff after a failed step. Swarm always waits 1 s. */
 export const STEP_BACKOFF = { initialMs: 1_000, maxMs: 30_000 };
@@ -111,6 +113,8 @@ export function advance(
   if (next.probes !== undefined && next.isListed && next.container?.phase !== 'running')
     next = { ...next, probes: pendingStatuses(next.policy.probes) };
   if (next.earlyHealth !== undefined && next.container?.phase !== 'running') next = { ...next, earlyHealth: undefined };
+  if (next.overdueCheck !== undefined && next.container?.phase !== 'running')
+    next = { ...next, overdueCheck: undefined };
   for (let observed = observe(next, wallNow, now); observed !== undefined; observed = observe(next, wallNow, now)) {
     const [from, to] = [next.status.State, observed.status.State];
     assert(compareStates(to, from) >= 0, 'observed task state regressed', { from, to });
@@ -185,6 +189,8 @@ function applyEvent(machine: TaskMachine, event: TaskEvent, now: Instant): TaskM
       return { ...machine, probes: { ...machine.probes, ...event.statuses } };
     case 'healthChecked':
       return { ...machine, earlyHealth: event.health };
+    case 'healthOverdue':
+      return { ...machine, overdueCheck: event.text };
     case 'hookEnded':
       return { ...machine, hookResults: { ...machine.hookResults, [event.hook]: event.result } };
     case 'signaled':
@@ -334,6 +340,7 @@ export function taskPolicy(
   return {
     ...((hooks.post_start ?? hooks.pre_stop) && { hooks }),
     ...(labelValue({ Labels: template?.ServiceLabels }, 'ruche.may-complete') && { mayComplete: true }),
+    ...(template && hasComposeStartup({ Labels: template.ServiceLabels }) && { checkLimits: checkLimitsOf(template) }),
     ...(isUnpinned && { reportsImage: true }),
     ...(probes.length > 0 && { probes }),
     ...(ReleaseCheck && { releaseCheck: ReleaseCheck }),

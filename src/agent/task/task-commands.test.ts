@@ -2,6 +2,7 @@ import { expect, test } from 'vitest';
 import { AgentWorld, complete, task, template } from '../../../test/support/agent/world.ts';
 import type { ContainerBehavior } from '../../../test/support/engine/simulated/index.ts';
 import { sleep } from '../../base/index.ts';
+import { DATABASE_DIRECTORY_LABEL, DATABASE_SERVER_LABEL } from '../../model/index.ts';
 import type { Exec, Prober } from '../dependencies.ts';
 
 const ServiceLabels = { 'ruche.startup': 'compose', 'ruche.may-complete': 'true' };
@@ -63,6 +64,72 @@ test('a database is checked only at its regular interval until it listens', asyn
   expect(ran).toEqual(['check']);
   failing.clear();
   expect(await after(8)).toMatchObject({ State: 'running' });
+});
+
+/** Starts a task on the embedded engine, which never finds it healthy. Its check allows 20 seconds. */
+async function startWithFailingCheck(exitCode: number, output: string, labels = {}, StartPeriod = 0) {
+  const server = { isListening: false, isReady: false };
+  const exec: Exec = async function* (_id, { Cmd }) {
+    yield { bytes: Buffer.from(output) };
+    if (Cmd[0] === 'check') return exitCode;
+    return server.isReady ? 0 : 1;
+  };
+  const prober: Prober = {
+    probe: async () => ({ outcome: server.isListening ? 'success' : 'failure', message: 'result' }),
+    release: () => undefined,
+  };
+  const world = new AgentWorld({ behave: () => ({ healthyAfterMs: 1e9 }), agent: { exec, prober } });
+  const Healthcheck = { Test: ['CMD', 'check'], Interval: 5e9, Retries: 4, StartPeriod };
+  const templates = [{ ...template({ Healthcheck }), ServiceLabels: { ...ServiceLabels, ...labels } }];
+  await world.start();
+  world.manager.assign(complete(1, [task('t1')], templates));
+  const after = async (seconds: number) => {
+    await world.advance(seconds * 1_000);
+    return world.manager.statusOf('t1');
+  };
+  return { server, after };
+}
+
+const OVERDUE = 'health-check-overdue';
+
+test.each([
+  [127, ''],
+  [126, 'exec: "curl": executable file not found in $PATH'],
+  [1, '/bin/sh: 1: curl: not found\n'],
+  [1, 'bash: line 1: curl: command not found\n'],
+])('a check that cannot run (%i, %j) is overdue once the container has listened for its retries', async (...result) => {
+  const { server, after } = await startWithFailingCheck(...result);
+  expect((await after(300))?.Reason).not.toBe(OVERDUE);
+  server.isListening = true;
+  expect((await after(19))?.Reason).not.toBe(OVERDUE);
+  expect(await after(5)).toMatchObject({ Reason: OVERDUE, Message: expect.stringContaining('cannot run its command') });
+  expect(await after(300)).toMatchObject({ State: 'starting', Reason: OVERDUE });
+});
+
+test.each(['LOADING', 'error: not found', 'sh: curl: not found\nwget: server returned error: 503'])(
+  'a check that fails with %j may pass later, although the container listens',
+  async (output) => {
+    const { server, after } = await startWithFailingCheck(1, output);
+    server.isListening = true;
+    expect(await after(300)).toMatchObject({ State: 'starting', Reason: 'health-check-pending' });
+  },
+);
+
+test.each([1, 127])("a database's check with the exit code %i is overdue only after the recovery", async (exitCode) => {
+  const labels = { [DATABASE_SERVER_LABEL]: 'PostgreSQL 17', [DATABASE_DIRECTORY_LABEL]: '/data' };
+  const { server, after } = await startWithFailingCheck(exitCode, '', labels);
+  server.isListening = true;
+  expect((await after(300))?.Reason).not.toBe(OVERDUE);
+  server.isReady = true;
+  expect((await after(19))?.Reason).not.toBe(OVERDUE);
+  expect((await after(5))?.Reason).toBe(OVERDUE);
+});
+
+test('no check is overdue during its start period', async () => {
+  const { server, after } = await startWithFailingCheck(127, '', {}, 120e9);
+  server.isListening = true;
+  expect((await after(135))?.Reason).not.toBe(OVERDUE);
+  expect((await after(15))?.Reason).toBe(OVERDUE);
 });
 
 test.each([

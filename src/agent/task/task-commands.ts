@@ -10,13 +10,16 @@ import { withDeadline } from '../deadline.ts';
 import type { AgentLog, ContainerSandbox, Exec, Prober } from '../dependencies.ts';
 import { truncateError } from './container-info.ts';
 import type { HookKind, TaskEvent, TaskMachine } from './events.ts';
-import type { StartupCheck } from './health.ts';
+import type { CheckResult, StartupCheck } from './health.ts';
 import { dueHook, shouldRun } from './observe.ts';
+import { type CheckLimits, describeOverdueCheck, patienceMs } from './overdue-check.ts';
 
 /** How much of the end of a command's output goes into the task's status, in characters. */
 const MAX_OUTPUT_CHARACTERS = 300;
 
 const LISTENER_TIMEOUT_MS = 1_000;
+/** How often the agent looks whether the server of a task that is not healthy yet is up, in milliseconds. */
+const SERVER_POLL_MS = 2_000;
 
 export interface TaskCommandsOptions {
   readonly clock: Clock;
@@ -60,7 +63,8 @@ export class TaskCommands {
     this.#running.set(taskId, { activity, controller });
     const { id, sandbox } = machine.container;
     const run = { taskId, id, sandbox, signal: controller.signal, onEvent };
-    const work = activity === 'health' ? check && this.#checkHealth(run, check) : this.#runHook(run, activity, machine);
+    const work =
+      activity === 'health' ? check && this.#awaitHealth(run, check, machine) : this.#runHook(run, activity, machine);
     work?.catch((error: unknown) => {
       if (error !== run.signal.reason)
         this.#options.log.error({ taskId, activity, error }, 'task command failed unexpectedly');
@@ -74,7 +78,7 @@ export class TaskCommands {
 
   #dueCheck(machine: TaskMachine): StartupCheck | undefined {
     const { container, stopCause } = machine;
-    if (!this.#options.checksHealth || !shouldRun(machine) || stopCause !== undefined) return undefined;
+    if (!shouldRun(machine) || stopCause !== undefined) return undefined;
     return container?.phase === 'running' && container.health === 'starting' ? container.startupCheck : undefined;
   }
 
@@ -91,21 +95,60 @@ export class TaskCommands {
     onEvent({ kind: 'hookEnded', hook, result });
   }
 
+  async #awaitHealth(run: Run, check: StartupCheck, { policy, status }: TaskMachine): Promise<void> {
+    const { checksHealth, exec } = this.#options;
+    const limits = exec !== undefined && status.State !== 'running' ? policy.checkLimits : undefined;
+    await Promise.all([
+      checksHealth && this.#checkHealth(run, check),
+      limits && this.#findOverdueCheck(run, check, limits),
+    ]);
+  }
+
+  /** Reports a check that still fails when its server has been up for as long as its retries take. */
+  async #findOverdueCheck(run: Run, check: StartupCheck, limits: CheckLimits): Promise<void> {
+    await this.#pause(run, limits.startPeriodMs);
+    let message: string | undefined;
+    while (message === undefined) {
+      await this.#pause(run, SERVER_POLL_MS);
+      if (!(await this.#isServerUp(run, check, limits))) continue;
+      await this.#pause(run, patienceMs(check));
+      if (!(await this.#isServerUp(run, check, limits))) continue;
+      message = describeOverdueCheck(await this.#runCheck(run, check.command, check.timeoutMs), limits);
+    }
+    run.onEvent({ kind: 'healthOverdue', text: message });
+  }
+
+  /** A listener proves nothing about a database, because PostgreSQL also has one during its recovery. */
+  async #isServerUp(run: Run, { timeoutMs }: StartupCheck, { database }: CheckLimits): Promise<boolean> {
+    if (!(await this.#isListening(run))) return false;
+    return database === undefined || (await this.#runCheck(run, database.readinessCommand, timeoutMs)).ExitCode === 0;
+  }
+
+  async #pause({ signal }: Run, delayMs: number): Promise<void> {
+    await sleep(this.#options.clock, delayMs, signal);
+    signal.throwIfAborted();
+  }
+
+  /** It throws only if it is canceled. */
+  async #runCheck({ id, signal }: Run, Cmd: readonly string[], timeoutMs: number): Promise<CheckResult> {
+    signal.throwIfAborted();
+    const deadline = { what: 'the command', timeoutMs, signal };
+    const work = withDeadline(this.#options.clock, deadline, (inner) => this.#exec(id, { Cmd }, inner));
+    const result = await work.catch((error: unknown) => ({ ExitCode: -1, Output: messageOf(error) }));
+    signal.throwIfAborted();
+    return result;
+  }
+
   /** The checks continue after a success, because the engine counts no failure until one of its own checks has passed. */
   async #checkHealth(run: Run, check: StartupCheck): Promise<void> {
-    const { id, signal, onEvent } = run;
+    const { onEvent } = run;
     const { clock } = this.#options;
-    const pause = async (delayMs: number) => {
-      await sleep(clock, delayMs, signal);
-      signal.throwIfAborted();
-    };
-    const passes = async () =>
-      (await this.#attempt(id, [{ Cmd: check.command }], check.timeoutMs, signal)) === undefined;
+    const passes = async () => (await this.#runCheck(run, check.command, check.timeoutMs)).ExitCode === 0;
     const startedAt = clock.now();
     let checkedAt = startedAt;
     let isHealthy = false;
     while (!isHealthy) {
-      await pause(check.startIntervalMs ?? earlyCheckDelayMs(clock.now() - startedAt, check.intervalMs));
+      await this.#pause(run, check.startIntervalMs ?? earlyCheckDelayMs(clock.now() - startedAt, check.intervalMs));
       const isEarly = clock.now() < checkedAt + check.intervalMs;
       if (isEarly && check.awaitsListener && !(await this.#isListening(run))) continue;
       isHealthy = await passes();
@@ -114,7 +157,7 @@ export class TaskCommands {
     onEvent({ kind: 'healthChecked', health: 'healthy' });
     let failures = 0;
     while (failures < check.retries) {
-      await pause(check.intervalMs);
+      await this.#pause(run, check.intervalMs);
       failures = (await passes()) ? 0 : failures + 1;
     }
     onEvent({ kind: 'healthChecked', health: 'unhealthy' });
@@ -136,8 +179,8 @@ export class TaskCommands {
     const runAll = async (inner: AbortSignal) => {
       for (const command of commands) {
         inner.throwIfAborted();
-        const failure = await this.#exec(id, command, inner);
-        if (failure !== undefined) return failure;
+        const { ExitCode, Output } = await this.#exec(id, command, inner);
+        if (ExitCode !== 0) return commandFailure('hook', [String(ExitCode)], Output);
       }
       return undefined;
     };
@@ -150,15 +193,14 @@ export class TaskCommands {
     return failure;
   }
 
-  async #exec(id: ContainerId, command: ContainerCommand, signal: AbortSignal): Promise<string | undefined> {
+  async #exec(id: ContainerId, command: ContainerCommand, signal: AbortSignal): Promise<CheckResult> {
     const output = this.#options.exec?.(id, command, signal);
-    if (output === undefined) return 'the engine cannot run commands';
+    if (output === undefined) throw new Error('the engine cannot run commands');
     const decoder = new TextDecoder();
     let tail = '';
     let next = await output.next();
     for (; !next.done; next = await output.next())
       tail = (tail + decoder.decode(next.value.bytes, { stream: true })).slice(-MAX_OUTPUT_CHARACTERS);
-    if (next.value === 0) return undefined;
-    return commandFailure('hook', [String(next.value)], tail.trim());
+    return { ExitCode: next.value, Output: tail.trim() };
   }
 }

@@ -11,6 +11,8 @@ export type TaskReason =
   | 'health-check-pending'
   /** The message quotes the output of the check. The container may have retries left. */
   | 'health-check-failed'
+  /** Like the previous one, but the server is up and the check has never passed, so it is probably wrong. The container keeps running. */
+  | 'health-check-overdue'
   | 'host-restarted'
   /** The task has `post_start` hooks that have not succeeded yet. */
   | 'post-start-pending'
@@ -66,5 +68,10 @@ export function isExitReason(reason: TaskErrorReason | undefined): boolean {
 
 /** Reports whether a message is about the health check, which implies that the container has started. */
 export function isHealthReason(reason: TaskReason | undefined): boolean {
-  return reason === 'health-check-pending' || reason === 'health-check-failed';
+  return reason === 'health-check-pending' || isFailedCheckReason(reason);
+}
+
+/** Reports whether a message quotes a failure of the health check. */
+export function isFailedCheckReason(reason: TaskReason | undefined): boolean {
+  return reason === 'health-check-failed' || reason === 'health-check-overdue';
 }

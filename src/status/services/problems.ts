@@ -14,6 +14,7 @@ import {
   fixConditions,
   hasTasks,
   imageReferenceOf,
+  isFailedCheckReason,
   isHealthReason,
   isJob,
   isTerminal,
@@ -227,7 +228,7 @@ function causeOfNotRunning(view: View, task: Task, now: Instant): Cause {
   const { State, Message, Err = '' } = task.Status;
   const reason = task.Status.Reason;
   const errorCause = causeOfError(view, task, Err || Message);
-  if (reason === 'health-check-failed' && (State === 'starting' || errorCause.Reason === 'health'))
+  if (isFailedCheckReason(reason) && (State === 'starting' || errorCause.Reason === 'health'))
     return { Reason: 'health', Message };
   const waitCause = isTerminal(State) ? undefined : causeOfWait(view, task, now);
   if (waitCause !== undefined) return waitCause;

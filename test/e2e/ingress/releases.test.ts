@@ -186,7 +186,9 @@ describe('a release', LONG, () => {
   test('shows the last result of a health check that it waits for', soakOnly, async () => {
     const healthcheck = { test: 'echo no database; exit 1', interval: '1s', start_interval: '1s', start_period: '5m' };
     const { stdout } = await deploy({ web: { ...app('v7'), healthcheck } }, '55s');
-    expect(stdout).toMatch(/shop_web +updating .*the health check failed during the start period.*no database/);
+    expect(stdout).toMatch(
+      /shop_web +updating .*the health check failed while the container was starting.*no database/,
+    );
   });
 
   test('warns about a change of networks, and renames a service with a published port', async () => {

@@ -1,5 +1,6 @@
 import {
   endedOnItsOwn,
+  isFailedCheckReason,
   isHealthReason,
   nameOf,
   probeProblem,
@@ -64,7 +65,7 @@ export function describeTask({ ID, Status }: Task): Explanation {
   const { State, Message } = Status;
   const Err = Status.Err ?? probeProblem(Status);
   // This message quotes the output of the check, which the error does not.
-  if (Status.Reason === 'health-check-failed') return { message: Message, taskId: ID };
+  if (isFailedCheckReason(Status.Reason)) return { message: Message, taskId: ID };
   if (Err !== undefined) return { message: Err, taskId: ID };
   if (State === 'starting' && Status.Reason === 'post-start-pending') return { message: Message, taskId: ID };
   if (State === 'complete') return { message: 'the container exited with code 0', taskId: ID };

@@ -53,8 +53,9 @@ type WaitReason = 'no-task' | 'unassigned' | 'node-down' | 'starting' | 'unready
  * | `not-restarted` | Its last task has ended, and the restart policy allows no other. |
  * | `crash-loop` | It has had `MAX_FAILED_STARTS` failed starts. |
  * | `route-port` | Its task was running before the operation, and does not listen on the port of a route. |
+ * | `health-check` | The server of its new task is up, but the health check has not passed within its retries. |
  */
-type FailureReason = 'not-restarted' | 'crash-loop' | 'route-port';
+type FailureReason = 'not-restarted' | 'crash-loop' | 'route-port' | 'health-check';
 
 export type ReplicaState =
   | {
@@ -120,6 +121,8 @@ export function replicaState(
   const task = live.find((each) => isKnownReady(view, each)) ?? live.find(hasStarted) ?? newestOf(live);
   if (task === undefined) return { state: 'waiting', reason: 'no-task', task, lastExit };
   if (keepsPortClosed(service, task, observation)) return { state: 'failed', reason: 'route-port', task };
+  if (version === 'new' && task.Status.Reason === 'health-check-overdue')
+    return { state: 'failed', reason: 'health-check', task };
   const isBetweenRuns = periodicExit !== undefined && now < restartDeadline(service, periodicExit);
   return { state: 'waiting', reason: isBetweenRuns ? 'restarting' : waitReason(view, task), task, lastExit };
 }

@@ -13,6 +13,7 @@ import {
   desiredReplicas,
   type Explanation,
   hasFeatureLevel,
+  isFailedCheckReason,
   isJob,
   isScheduled,
   joinAdvice,
@@ -150,8 +151,13 @@ function adviseOnFiles(view: View, { Service: name = '' }: DeploymentFailure): s
 /** A worker that shares the image of a web server inherits a health check that it can never pass. */
 function adviseOnHealthCheck(view: View, { Service: name = '', TaskID }: DeploymentFailure): string[] {
   const [service] = view.byName('service', name);
-  if (service === undefined || TaskID === undefined || hasCheck(service.Spec)) return [];
-  if (view.get('task', TaskID)?.Status.Reason !== 'health-check-failed') return [];
+  if (service === undefined || TaskID === undefined) return [];
+  const reason = view.get('task', TaskID)?.Status.Reason;
+  if (reason === 'health-check-overdue' && hasCheck(service.Spec))
+    return [
+      `${name} has started, so correct its "healthcheck". If the check only needs more time, set "start_period".`,
+    ];
+  if (!isFailedCheckReason(reason) || hasCheck(service.Spec)) return [];
   return [
     `${name} has the health check of its image. If that is for another command, add "healthcheck: {disable: true}".`,
   ];

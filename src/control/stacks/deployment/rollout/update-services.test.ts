@@ -1,6 +1,6 @@
 // @slow
 
-import { describe, expect, test } from 'vitest';
+import { assert, describe, expect, test } from 'vitest';
 import { toReplicas } from '../../../../../test/support/control/specs.ts';
 import { job, StackWorld, service } from '../../../../../test/support/control/stack-world.ts';
 import { pinOf, type ServiceSpec } from '../../../../model/index.ts';
@@ -241,6 +241,23 @@ describe('a failure', () => {
     const object = { ...task, Status: { ...task.Status, Reason: 'health-check-failed' as const } };
     world.apply([{ preconditions: [], changes: [{ kind: 'put', table: 'task', object }] }]);
     expect(world.finish().Notes).toContainEqual(expect.stringContaining('healthcheck: {disable: true}'));
+  });
+
+  test('of a task whose health check is overdue does not wait for the timeout', () => {
+    const world = new StackWorld();
+    world.deploy([service('web', 'web:1')]);
+    world.start([service('web', 'slow:1')]);
+    world.run(15);
+    const task = [...world.store.tasksOfService(world.named('web').ID)].findLast(
+      ({ Status }) => Status.State !== 'shutdown',
+    );
+    assert(task !== undefined);
+    const Status = { ...task.Status, Reason: 'health-check-overdue' as const, Message: 'the check cannot run' };
+    world.apply([{ preconditions: [], changes: [{ kind: 'put', table: 'task', object: { ...task, Status } }] }]);
+    expect(world.finish()).toMatchObject({
+      State: 'rolled-back',
+      Failure: { Message: expect.stringMatching(/^the check cannot run/) },
+    });
   });
 
   test('does not follow from a rollout that is slow but steady', () => {
