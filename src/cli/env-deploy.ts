@@ -1,10 +1,8 @@
 /** `ruche env deploy` and `ruche env set --deploy` apply variables with the Compose files that the cluster keeps. They deploy no local file. */
 
-import { formatList } from '../base/index.ts';
 import { type DaemonAddress, fetchApi } from '../client/index.ts';
-import { formatDiagnostic, redeploymentOf, stackError } from '../compose/index.ts';
-import { type DeployedCheckout, isPending, type Plan, v1 } from '../contract/index.ts';
-import { definedInLocalDotenv } from './env-list.ts';
+import { formatDiagnostic, redeploymentOf } from '../compose/index.ts';
+import { isPending, type Plan, v1 } from '../contract/index.ts';
 import { planAndApply, type SubmitFlags } from './stack/submit.ts';
 
 export type RedeployFlags = SubmitFlags & { readonly trust?: readonly string[] };
@@ -18,7 +16,6 @@ export async function deployVariables(
 ): Promise<void> {
   const variables = named ?? (await pendingVariables(daemon, name));
   const deployed = await fetchApi(daemon, v1('GET /stacks/{name}/checkout', { name }));
-  await rejectUncoveredLines(daemon, name, deployed, variables);
   const { request, fileNotes, notes, warnings, risksOf } = redeploymentOf(name, deployed, { ...flags, variables });
   const fileWarnings = fileNotes.filter(({ level }) => level === 'warning').map(formatDiagnostic);
   const notesFor = (plan: Plan) => ({
@@ -31,22 +28,6 @@ export async function deployVariables(
     { name, action: 'deploy', body: request, notesFor, ...(named && { isAgreed: true }) },
     flags,
   );
-}
-
-/** The cluster forgets a line of an untracked `.env` once a stored variable overrides it, so only a checkout can bring it back. */
-async function rejectUncoveredLines(
-  daemon: DaemonAddress,
-  name: string,
-  { Variables, Record: record }: DeployedCheckout,
-  variables: readonly string[],
-): Promise<void> {
-  if (record?.Project?.Texts?.['.env'] !== undefined) return;
-  const known = { ...record?.VariableFiles?.['.env'], ...Variables.Values };
-  const removed = variables.filter((variable) => !Object.hasOwn(known, variable));
-  const uncovered = await definedInLocalDotenv(daemon, name, removed);
-  if (uncovered.length === 0) return;
-  const reason = `your .env has a value for ${formatList(uncovered)}, which the cluster does not have`;
-  throw stackError('compose-needs-checkout', { reason });
 }
 
 async function pendingVariables(daemon: DaemonAddress, name: string): Promise<string[]> {

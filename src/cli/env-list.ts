@@ -96,17 +96,6 @@ async function originsInCluster(
   return origins;
 }
 
-/** Returns those of some variables that `ruche deploy` would take from the `.env` in the working directory. */
-export async function definedInLocalDotenv(
-  daemon: DaemonAddress,
-  stack: string,
-  names: readonly string[],
-): Promise<string[]> {
-  if (names.length === 0 || (await localProject())?.stack !== stack) return [];
-  const origins = await originsInCheckout(daemon, stack, new Map(), {});
-  return names.filter((name) => origins.get(name)?.Source === '.env');
-}
-
 /**
  * Returns `undefined` if the working directory has no project of this stack. A project that cannot be read must not keep the user from
  * listing the stored variables, and viewers may not read the values that the loader needs. Both cases only cause a warning.

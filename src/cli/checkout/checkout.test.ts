@@ -1217,17 +1217,27 @@ test('setting or removing a variable replaces the value of a shell, and only dep
   expect(await webEnvironment()).toEqual(['MODE=dev']);
 });
 
-test('the removal of a value that overrides the local .env needs a checkout, also with --yes', async () => {
-  write('laptop', { 'compose.yaml': 'name: site\nservices: {web: {image: busybox, environment: [MODE, EXTRA]}}' });
-  const cwd = vi.spyOn(process, 'cwd').mockReturnValue(join(root, 'laptop'));
-  onTestFinished(() => cwd.mockRestore());
+test.each([
+  ['environment: [MODE, EXTRA]', 'the stored files'],
+  ['environment: [MODE, EXTRA]', 'laptop'],
+  ['environment: [MODE, EXTRA]', 'ci'],
+  ['env_file: .env', 'the stored files'],
+  ['env_file: .env', 'laptop'],
+])('with %s, removing a value that overrides .env needs that file (deployed from %s)', async (variables, source) => {
+  const compose = `name: site\nservices: {web: {image: busybox, ${variables}}}`;
+  for (const checkout of ['laptop', 'ci']) write(checkout, { 'compose.yaml': compose });
   await deploy('laptop');
-  await applyVariables('MODE=other', 'EXTRA=1');
+  await env('set', 'MODE=other', 'EXTRA=1');
+  if (source !== 'the stored files') await deploy(source);
+  await applyVariables('MODE=other', 'EXTRA=2');
   await env('rm', '--deploy', '--detach', '--yes', 'EXTRA');
   await finish();
-  await expect(env('rm', '--deploy', '--detach', '--yes', 'MODE')).rejects.toThrow('your .env has a value for MODE');
+  await expect(env('rm', '--deploy', '--detach', '--yes', 'MODE')).rejects.toThrow('.env has a value for MODE');
+  await expect(env('deploy', '--detach', '--yes')).rejects.toThrow('.env has a value for MODE');
+  await expect(deploy('ci')).rejects.toThrow('MODE');
   await deploy('laptop', '--yes');
-  expect(await webEnvironment()).toEqual(['EXTRA', 'MODE=production']);
+  expect(await webEnvironment()).toContain('MODE=production');
+  await applyVariables('EXTRA=3');
 });
 
 async function deployWebAndDb(): Promise<void> {

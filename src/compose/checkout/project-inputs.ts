@@ -59,6 +59,7 @@ export abstract class ProjectInputs {
   /** The parts of the new revision's `CheckoutRecord`. */
   readonly variableFiles = new Map<string, Readonly<Record<string, string>>>();
   readonly variableTemplates = new Map<string, Readonly<Record<string, VariableTemplate>>>();
+  readonly overriddenLines = new Set<string>();
   readonly completeFiles = new Set<string>();
   readonly suppliedVariables = new Set<string>();
   readonly payloadFiles = new Map<string, string>();
@@ -136,6 +137,7 @@ export abstract class ProjectInputs {
     const parts: CheckoutRecord = {
       VariableFiles: Object.fromEntries(this.variableFiles),
       VariableTemplates: Object.fromEntries(this.variableTemplates),
+      OverriddenLines: [...this.overriddenLines].sort(),
       CompleteFiles: [...this.completeFiles].sort(),
       SuppliedVariables: [...this.suppliedVariables].sort(),
       PayloadFiles: { ...earlier?.PayloadFiles, ...Object.fromEntries(this.payloadFiles) },

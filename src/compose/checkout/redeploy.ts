@@ -22,7 +22,7 @@ import type { Stack, StackPayload, StackService } from '../translate/stack.ts';
 import type { CheckoutFlags } from './project-inputs.ts';
 import { RecordedFiles, storeProject } from './store-project.ts';
 import { describeBuild, describeMounts, KEPT_CONTENT, StoredInputs, WITHHELD_VALUE } from './stored-project.ts';
-import { compareVariables, warnOfShadowedVariables } from './variables.ts';
+import { compareVariables, missingDotenvLines, warnOfShadowedVariables } from './variables.ts';
 
 /** Compose files that take the place of the stored ones. Paths are relative to the project. */
 export interface ProjectEdits {
@@ -64,6 +64,7 @@ export function redeploymentOf(
   const stored = edits === undefined ? running : withEdits(running ?? { IsPasted: true }, edits);
   if (stored === undefined) throw stackError('compose-files-not-stored', { stack: name });
   const inputs = new StoredInputs(name, deployed, stored, edits?.addedFiles, flags);
+  if (edits === undefined) requireDotenvLines(inputs);
 
   const request = inputs.loadRequest();
   const loadedFiles = new RecordedFiles(request.files);
@@ -117,6 +118,12 @@ function requireKnownPaths({ stored, missingPaths }: StoredInputs): void {
   const unknown = [...missingPaths].filter((path) => !stored.MissingPaths?.includes(path));
   if (unknown.length > 0 && !stored.IsPasted)
     throw needsCheckout(`this change needs ${formatList(unknown)}, which the cluster does not have`);
+}
+
+function requireDotenvLines(inputs: StoredInputs): void {
+  const missing = missingDotenvLines(inputs);
+  if (missing.length > 0)
+    throw needsCheckout(`the project's .env has a value for ${formatList(missing)}, which the cluster does not have`);
 }
 
 /** Of an untracked `.env`, the cluster has only the lines that were used. */

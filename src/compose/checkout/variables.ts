@@ -104,6 +104,7 @@ export function compareVariables(
     if (kind === 'service') requireCompleteFile(checkout, path);
   }
   keepReplacedDotenv(checkout, usage);
+  recordOverriddenLines(checkout, usage);
   compareSuppliedVariables(checkout, usage, shell, named);
   recordStoredVariables(checkout, usage);
   if (usage.unseen.length > 0)
@@ -200,6 +201,33 @@ function keepReplacedDotenv(checkout: ProjectInputs, { files }: VariableUsage): 
   if (lines.size === 0 || !isReplaced || checkout.removes('.env')) return;
   recordFile(checkout, '.env', lines);
   checkout.keptPaths.add('.env');
+}
+
+/** Records the names of the lines of `.env` that stored variables override. Without that file, it passes the deployed names on. */
+function recordOverriddenLines(checkout: ProjectInputs, usage: VariableUsage): void {
+  const { Record: record, Variables } = checkout.deployed;
+  const before = record?.OverriddenLines ?? [];
+  const dotenv = usage.files.get(checkout.absolute('.env'));
+  if (checkout.tracks('.env')) return;
+  if (dotenv !== undefined && dotenv.kind !== 'option' && !checkout.usesDeployed('.env')) {
+    const isUsed = (name: string) => dotenv.kind === 'service' || usage.lookups.has(name) || before.includes(name);
+    for (const name of dotenv.variables.keys())
+      if (isUsed(name) && Object.hasOwn(Variables.Values, name)) checkout.overriddenLines.add(name);
+    return;
+  }
+  if (checkout.removes('.env')) return;
+  const missing = missingDotenvLines(checkout);
+  for (const name of before) if (!missing.includes(name)) checkout.overriddenLines.add(name);
+  // `compareSuppliedVariables` reports the variables that the project looks up. The others have come through `env_file`.
+  const lost = missing.filter((name) => !usage.lookups.has(name));
+  if (lost.length > 0) checkout.risks.add(`.env had a value for ${formatList(lost)}, which the cluster does not have`);
+}
+
+/** Returns the lines of `.env` that apply again, because the variables that overrode them are removed, but that only a checkout has. */
+export function missingDotenvLines(checkout: ProjectInputs): string[] {
+  if (!checkout.usesDeployed('.env')) return [];
+  const { Record: record, Variables } = checkout.deployed;
+  return (record?.OverriddenLines ?? []).filter((name) => !Object.hasOwn(Variables.Values, name));
 }
 
 function compareSuppliedVariables(

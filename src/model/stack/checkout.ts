@@ -31,6 +31,8 @@ export const checkoutRecordSchema = struct('ruche.CheckoutRecord', {
   VariableFiles: map(map(string())),
   /** The `VariableTemplate` of each of those values that has references. It takes the place of the value. */
   VariableTemplates: map(map(map(string()))),
+  /** The names of the lines of `.env` that are missing here, because stored variables override them. Their values are not kept. */
+  OverriddenLines: list(string()),
   /** The paths of those files that are the `env_file` of a service. Only they are recorded with all of their variables. */
   CompleteFiles: list(string()),
   /** The names of the variables that got a value from any file, including tracked ones and `--env-file`. */

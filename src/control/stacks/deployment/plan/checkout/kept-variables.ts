@@ -39,8 +39,13 @@ export function withoutVariables(record: CheckoutRecord, variables: readonly Sta
   const templates = Object.entries(record.VariableTemplates?.[DOTENV] ?? {})
     .filter(([name]) => !names.has(name))
     .map(([name, template]) => [name, withoutFallbacks(template, (other) => names.has(other))]);
+  const overridden = variables.filter(({ Name, Value }) => Value !== undefined && Object.hasOwn(dotenv, Name));
+  const OverriddenLines = [
+    ...new Set([...(record.OverriddenLines ?? []), ...overridden.map(({ Name }) => Name)]),
+  ].sort();
   return {
     ...record,
+    ...(OverriddenLines.length > 0 && { OverriddenLines }),
     VariableFiles: { ...record.VariableFiles, [DOTENV]: Object.fromEntries(rest) },
     ...(record.VariableTemplates && {
       VariableTemplates: { ...record.VariableTemplates, [DOTENV]: Object.fromEntries(templates) },
