@@ -54,10 +54,10 @@ export function dataComparisonJob(
       }
       const notes =
         outcome.kind === 'succeeded'
-          ? [describeChangedData(stack, data, 'has changed')]
+          ? [describeChangedData(view, stack, data, 'has changed')]
           : [
               `The volumes could not be compared with their snapshots: ${storedLogLine(messageOf(outcome.error))}.`,
-              describeChangedData(stack, data, 'may have changed'),
+              describeChangedData(view, stack, data, 'may have changed'),
             ];
       return putIfUnchanged('stack', withResult(notes.reduce(withNote, withoutRollback(stack)), 'failed'));
     },

@@ -38,7 +38,7 @@ import { compareStack, matches, type ServiceChange } from '../revisions/compare.
 import { putDeployment } from '../revisions/deployments.ts';
 import { contentOf, latestRecord, withLatestRecord } from '../revisions/lookup.ts';
 import { mayConvertData, mayHaveConvertedData } from '../revisions/stack-volumes.ts';
-import { hasLostUpgrade, hasUpgradedData } from '../revisions/upgraded-data.ts';
+import { hasLostUpgrade, hasUpgradedData, upgradedSince } from '../revisions/upgraded-data.ts';
 import { adviseMembers } from './cluster-members.ts';
 import {
   describeUnusable,
@@ -110,12 +110,12 @@ export function failDeployment(view: View, failed: StoredStack, failure: Deploym
   if (unprotected.length > 0) {
     const names = formatList(unprotected.map(({ name }) => name));
     const note = `The stack was not rolled back, because a new image of ${names} has already run with its volumes, and the older image may not be able to read the data.`;
-    return stopDeployment(explained, failure, advise`${note} ${describeManualRollback(stack)}`);
+    return stopDeployment(explained, failure, advise`${note} ${describeManualRollback(view, stack)}`);
   }
 
   // Nodes of version 0.6 cannot compare a volume with its snapshot.
   if (Data?.OnlyCompares && !hasFeatureLevel(view, LEVEL_0_7))
-    return stopDeployment(explained, failure, describeChangedData(stack, Data, 'may have changed'));
+    return stopDeployment(explained, failure, describeChangedData(view, stack, Data, 'may have changed'));
 
   const jobs = changes.filter(({ name, live }) => wasWritten(name) && isJob(live?.Spec ?? {}));
   const Rollback = changes.map((change) => {
@@ -202,10 +202,10 @@ export function describeUpgraded(services: readonly string[]): string {
 }
 
 /** Says why a release stays, although it has snapshots from just before its new tasks started. */
-export function describeChangedData(stack: StoredStack, data: DataRollback, verb: string): Explanation {
+export function describeChangedData(view: View, stack: StoredStack, data: DataRollback, verb: string): Explanation {
   const volumes = describeVolumes(data.Remaining.flatMap(volumesOfSnapshot));
   const reason = `the release ${verb} ${volumes}, and restoring only that could leave it inconsistent with the data of other services`;
-  return advise`The stack was not rolled back, because ${reason}. ${describeManualRollback(stack)}`;
+  return advise`The stack was not rolled back, because ${reason}. ${describeManualRollback(view, stack)}`;
 }
 
 /**
@@ -243,8 +243,13 @@ export function describeDataRollback(stack: StoredStack): Explanation | undefine
 }
 
 /** Returns the advice for a failed release that has a revision to roll back to, but is not rolled back automatically. */
-export function describeManualRollback(stack: StoredStack): Explanation {
-  const advice = advise`Deploy a fix, or roll back anyway with "${rollbackOf(stack)}".`;
+export function describeManualRollback(view: View, stack: StoredStack): Explanation {
+  const { RollbackTo } = latestRecord(stack);
+  const upgraded = RollbackTo === undefined ? [] : upgradedSince(view, stack, RollbackTo);
+  const advice =
+    upgraded.length > 0
+      ? `Deploy a fix, because the older image of ${formatList(upgraded)} cannot open the upgraded data.`
+      : advise`Deploy a fix, or roll back anyway with "${rollbackOf(stack)}".`;
   const withData = describeDataRollback(stack);
   return withData === undefined ? advice : advise`${advice} ${withData}`;
 }

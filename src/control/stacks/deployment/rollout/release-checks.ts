@@ -21,7 +21,7 @@ import { isLive, isOutdated } from '../../../replicas/tasks/index.ts';
 import { putIfUnchanged } from '../../../runtime/writes.ts';
 import { readinessCheckOf } from '../comparison/baseline.ts';
 import { latestRecord } from '../revisions/lookup.ts';
-import { upgradedSince } from '../revisions/upgraded-data.ts';
+import { reloadedSince } from '../revisions/upgraded-data.ts';
 import {
   describeManualRollback,
   describeUpgraded,
@@ -111,10 +111,10 @@ export function applyVerdict(
 function explainNextSteps(view: View, stack: StoredStack, failing: string): Explanation {
   const { Origin, RollbackTo, CopyOf } = latestRecord(stack);
   if (Origin !== 'rollback') {
-    const upgraded = RollbackTo === undefined ? [] : upgradedSince(view, stack, RollbackTo);
+    const upgraded = RollbackTo === undefined ? [] : reloadedSince(view, stack, RollbackTo);
     if (upgraded.length > 0) return describeUpgraded(upgraded);
     const reason = explainNoRollback(stack.Deployment.Services, failing);
-    return RollbackTo === undefined ? reason : advise`${reason} ${describeManualRollback(stack)}`;
+    return RollbackTo === undefined ? reason : advise`${reason} ${describeManualRollback(view, stack)}`;
   }
   const { Current, Spec } = stack;
   // After a failed release, the last good revision is the one that this rollback has just restored.

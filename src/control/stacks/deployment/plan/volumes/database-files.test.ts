@@ -3,7 +3,9 @@ import { ComposeWorld } from '../../../../../../test/support/control/compose-wor
 import { type DatabaseName, databaseOf, parseServer, withBranch } from '../../../../../model/index.ts';
 import { timeOfDay } from '../../../../runtime/write-context.ts';
 import { putIfUnchanged } from '../../../../runtime/writes.ts';
-import type { DeploymentPlan } from '../../index.ts';
+import { canRollBack, type DeploymentPlan } from '../../index.ts';
+import { withLatestRecord } from '../../revisions/lookup.ts';
+import { describeManualRollback } from '../../rollout/fail-deployment.ts';
 import { changedDatabases, databaseQueries } from './database-files.ts';
 
 const [HOME, OLD_PATH] = ['/var/lib/postgresql', '/var/lib/postgresql/data'];
@@ -160,6 +162,25 @@ test.each(['MARIADB_RANDOM_ROOT_PASSWORD', 'MYSQL_RANDOM_ROOT_PASSWORD', 'MARIAD
     expect(() => release('yes', { 'ruche.backup.command': 'mariadb-dump shop' })).not.toThrow();
   },
 );
+
+test('built-in dumps are refused with the cause if the image cannot be read', () => {
+  const world = new DatabaseWorld();
+  world.volumeInputs = { ...(world.volumeInputs ?? expect.unreachable()), images: new Map() };
+  const labels = { 'ruche.backup.dump': 'true', 'ruche.backup.schedule': 'off' };
+  const db = { image: 'mysql:8.4', volumes: ['data:/var/lib/mysql'], deploy: { labels } };
+  expect(() => world.up({ db })).toThrow(/cannot read the image mysql:8.4.*ruche registry login/);
+});
+
+test.each([
+  ['MySQL 8.4', false],
+  ['MySQL 9.6', true],
+])('after a failed release from %s to MySQL 9.6, a plain rollback is advised: %s', (from, isAdvised) => {
+  const world = worldWith(from);
+  world.release('MySQL 9.6', { image: 'mysql:9.6.1' });
+  const stack = withLatestRecord(world.stack, { State: 'failed', RollbackTo: 1 });
+  const advice = JSON.stringify(describeManualRollback(world.view, stack));
+  expect([advice.includes('roll back anyway'), canRollBack(world.view, stack)]).toEqual([isAdvised, isAdvised]);
+});
 
 test('a mount that the volume of the image would hide is refused, also while the service is stopped', () => {
   const world = worldWith('PostgreSQL 17');

@@ -1,6 +1,7 @@
 /** Applies what the images say about the servers that keep data. */
 import {
   anonymousPaths,
+  COMMAND,
   COMPOSE_HOSTNAME_ADVICE,
   DATABASE_CHECK_LABEL,
   DATABASE_DIRECTORY_LABEL,
@@ -97,16 +98,18 @@ export function withDumpSchedules(proposed: ProposedRevision, images: Images): P
   const dumped = Services.filter(({ Spec }) => images !== undefined && hasDumpLabel(Spec));
   const refusals = dumped.flatMap(({ Spec }) => {
     const name = nameOfSpec(Spec);
-    const obstacle = findDumpObstacle(Spec);
+    const obstacle = findDumpObstacle(Spec, images?.has(name) === true);
     if (obstacle === undefined) return [];
     return finding('refusal', 'half-protected', name, `${name}: the label ${DUMP_LABEL} ${obstacle}`);
   });
   return withFindings({ ...proposed, content: { ...proposed.content, Services } }, refusals);
 }
 
-function findDumpObstacle(spec: ServiceSpec): string | undefined {
+function findDumpObstacle(spec: ServiceSpec, wasImageRead: boolean): string | undefined {
   if (labelValue(spec, 'ruche.backup.command') !== undefined) return undefined;
   const database = databaseOf(spec);
+  if (database === undefined && !wasImageRead)
+    return `needs to recognize the database, but the managers cannot read the image ${imageReferenceOf(spec)}; check its name and its registry, and for a private image, run "${COMMAND.registryLogin}"`;
   if (database === undefined)
     return 'needs a recognized PostgreSQL, MariaDB or MySQL server; use ruche.backup.command instead';
   const environment = database.name === 'PostgreSQL' ? [] : (spec.TaskTemplate?.ContainerSpec?.Env ?? []);
