@@ -1234,7 +1234,7 @@ test.each([
   await finish();
   await expect(env('rm', '--deploy', '--detach', '--yes', 'MODE')).rejects.toThrow('.env has a value for MODE');
   await expect(env('deploy', '--detach', '--yes')).rejects.toThrow('.env has a value for MODE');
-  await expect(deploy('ci')).rejects.toThrow('MODE');
+  await expect(deploy('ci')).rejects.toThrow('add --yes');
   await deploy('laptop', '--yes');
   expect(await webEnvironment()).toContain('MODE=production');
   await applyVariables('EXTRA=3');
