@@ -44,6 +44,6 @@ describe('a wrong health check', { ...requiresMariadb, timeout: 200_000 }, () =>
   ])('%j is rolled back long before the timeout', async (check, cause) => {
     const output = await deploy(check).catch(String);
     expect(output).toContain(`the health check failed ${cause}`);
-    expect(output).toContain('rolled back');
+    expect(output).toContain('The stack is back at revision 1.');
   });
 });
