@@ -40,6 +40,7 @@ import {
   StandInJobs,
   Subpaths,
   serveOperation,
+  setPasswords,
   standbySteps,
   TaskMounts,
   TaskUsers,
@@ -156,6 +157,7 @@ export async function openNodeVolumes(
     if (isStandbyRequest(request)) return yield* standby.run(request, input, signal);
     if (isUpgradeRequest(request)) return yield* upgrades.run(request, input, signal);
     if (request.operation === 'dump-stopped') return yield* dumpStopped(databases, request.volumes, input, signal);
+    if (request.operation === 'set-passwords') return await setPasswords(databases, request.operationId, input, signal);
     // A Docker Engine does not report its limits.
     if (request.operation === 'ulimits') return node.engine.kind === 'embedded' ? await readFiniteCeilings() : [];
     if (request.operation === 'compare-files') return await projects.compare(request, input, signal);

@@ -5,6 +5,7 @@ export const SCRIPT_NAMES = [
   'backup-command.sh',
   'copy-if-empty.sh',
   'database-login.sh',
+  'database-password.sh',
   'detect-wireguard.sh',
   'enter-jail.sh',
   'find-databases.sh',

@@ -17,7 +17,7 @@ export const volumeDataError = defineErrors({
   'restored-login-rejected': {
     kind: 'conflict',
     message: ({ name, variables }: { name: string; variables: string }) =>
-      `${name} rejects a login with the present ${variables}, because the restored data has the accounts of its time; give the account that value with ALTER USER or CREATE USER`,
+      `${name} rejects a login with the present ${variables}, and Ruche could not change that account in the restored data; give the account that value with ALTER USER or CREATE USER`,
   },
   'standby-failed': {
     kind: 'internal',

@@ -14,6 +14,7 @@ export { Restic } from './backups/restic.ts';
 export { NodeCopies, type SnapshotStorage } from './copies/node-copies.ts';
 export { type CopyTransport, reviewCopies } from './copies/review.ts';
 export { type VolumeStorage, VolumeTrash } from './copies/volume-trash.ts';
+export { setPasswords } from './databases/password-host.ts';
 export { StandInJobs } from './databases/stand-in-jobs.ts';
 export { dumpStopped } from './databases/stopped-dump-host.ts';
 export { UpgradeHost } from './databases/upgrade-host.ts';

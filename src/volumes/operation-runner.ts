@@ -14,7 +14,7 @@ import {
 import { type NodeId, sourceAs } from '../model/index.ts';
 import type { RunnerOptions } from './backups/backup-runner.ts';
 import { withProgress } from './backups/progress.ts';
-import { requireRestoredLogins } from './databases/restored-logins.ts';
+import { requireRestoredLogins, setRestoredPasswords } from './databases/restored-logins.ts';
 import { upgradeRunner } from './databases/upgrade-runner.ts';
 import { moveRunner } from './move-runner.ts';
 import type { standbySteps } from './standby/steps.ts';
@@ -66,6 +66,10 @@ export function operationRunner(
   return {
     ...moveRunner(options),
     ...upgradeRunner(options),
+    async setPasswords(operation, signal) {
+      await setRestoredPasswords({ clock, view: manager().view(), nodes: transport }, operation, signal);
+      return undefined;
+    },
     async checkLogins({ Spec }, signal) {
       await requireRestoredLogins({ clock, view: manager().view(), nodes: transport }, Spec, signal);
       return undefined;

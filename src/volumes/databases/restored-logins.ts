@@ -1,46 +1,105 @@
-/** Keeps a restore from succeeding if it has brought back a password that the stack no longer uses. */
+/** Gives a restored database the passwords that its stack uses now. See docs/design/databases.md. */
 import { type Clock, formatList, withTimeout } from '../../base/index.ts';
-import { isInRecovery, isKnownReady, releaseAt, restoredDatabases } from '../../control/index.ts';
+import { isInRecovery, isKnownReady, restoredDatabases } from '../../control/index.ts';
 import {
   type ChangedLogin,
-  changedLogins,
+  databaseMountOf,
   databaseOf,
   nameOf,
-  type PayloadReader,
+  normalPath,
   parentStackOf,
-  payloadReader,
+  type RevisionService,
   type Service,
+  type ServiceId,
   stackId,
+  stagedVolumeName,
+  type TaskTemplate,
+  taskSpecOf,
   type VolumeOperation,
+  volumesOfOperation,
 } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { volumeDataError } from '../errors.ts';
 import type { VolumeTransport } from '../transport/transport.ts';
+import { type OutdatedLogins, outdatedLogins } from './outdated-logins.ts';
+import { sealedForPasswords } from './stand-ins.ts';
 
 const NODE_TIMEOUT_MS = 30_000;
 
-interface Ports {
+interface Ports<Call extends keyof VolumeTransport> {
   readonly clock: Clock;
   readonly view: View;
-  readonly nodes: Pick<VolumeTransport, 'tryLogin'>;
+  readonly nodes: Pick<VolumeTransport, Call>;
+}
+
+type Operation = Pick<VolumeOperation, 'ID' | 'Spec'>;
+
+/** Call this while the tasks are stopped: before the swap of files, or after the load of a dump. */
+export async function setRestoredPasswords(
+  ports: Ports<'findDatabases' | 'setPasswords'>,
+  operation: Operation,
+  signal: AbortSignal,
+): Promise<void> {
+  const { view, nodes } = ports;
+  const { ID, Spec } = operation;
+  const nameOnNode = (volume: string) => (Spec.Source.Kind === 'dump' ? volume : stagedVolumeName(volume, ID));
+  const restored = new Map(volumesOfOperation(operation).map((volume) => [volume, nameOnNode(volume)]));
+  for (const outdated of outdatedLogins(view, Spec)) {
+    const { service, database } = outdated;
+    const volume = nameOnNode(outdated.volume);
+    const logins = outdated.logins.flatMap(({ login }) => (login?.password ? login : []));
+    // The entrypoint would initialize a missing database, without the init scripts.
+    if (logins.length === 0 || !(await hasDatabase(ports, operation, outdated, volume, signal))) continue;
+    const template = templateOf(service, ID);
+    const plan = { ...sealedForPasswords(view, template, restored), database, volume, logins };
+    await nodes.setPasswords(Spec.Target.NodeID, ID, plan, signal);
+  }
+}
+
+/** The service may not exist yet, so the ID of the operation takes the place of its own. */
+function templateOf({ Spec, Pin, Credentials }: RevisionService, operationId: string): TaskTemplate {
+  return {
+    ServiceID: operationId as ServiceId,
+    SpecVersion: 0,
+    ServiceName: Spec.Name ?? '',
+    ServiceLabels: Spec.Labels ?? {},
+    Spec: taskSpecOf(Spec),
+    ...(Credentials && { Credentials }),
+    ...(Pin && { Image: { State: 'pinned', Pin } }),
+    Internal: { Revision: 0 },
+  };
+}
+
+async function hasDatabase(
+  { clock, nodes }: Ports<'findDatabases'>,
+  { Spec }: Operation,
+  { service, database }: OutdatedLogins,
+  volume: string,
+  signal: AbortSignal,
+): Promise<boolean> {
+  const { Target = '/', VolumeOptions } = databaseMountOf(service.Spec) ?? {};
+  const path = normalPath(database.directory.slice(normalPath(Target).length));
+  const search = { volume: { Name: volume, Labels: {} }, subpath: VolumeOptions?.Subpath ?? '', paths: [`.${path}`] };
+  const deadline = { timeoutMs: NODE_TIMEOUT_MS, what: `reading the new files of ${service.Spec.Name}`, signal };
+  const found = await withTimeout(clock, deadline, (inner) => nodes.findDatabases(Spec.Target.NodeID, search, inner));
+  return found.some((each) => normalPath(each.path) === path && each.server.name === database.name);
 }
 
 /**
- * Tries the logins that each restored database has got since its data was saved, if it is ready. Other logins are left alone,
- * because many files keep a password that was changed in the database long ago.
+ * Tries the same logins once the database is ready, because the data may lack the account, or its server may need a network.
  *
  * @throws {RucheError} `restored-login-rejected`
  */
-export async function requireRestoredLogins(ports: Ports, Spec: VolumeOperation['Spec'], signal: AbortSignal) {
+export async function requireRestoredLogins(ports: Ports<'tryLogin'>, Spec: Operation['Spec'], signal: AbortSignal) {
   const { view } = ports;
   const { Stack = '' } = Spec;
   // A failure would also end the deployment or the recovery that this restore is a step of.
   if (view.get('stack', stackId(Stack))?.Deployment.Phase !== 'ended' || parentStackOf(Stack) !== undefined) return;
+  const outdated = outdatedLogins(view, Spec);
   for (const { service, volume } of restoredDatabases(view, Spec)) {
-    const savedAt = Spec.Volumes.find(({ Volume }) => Volume.Name === volume)?.SavedState?.Time;
     const records = [...view.find('volumeRecord', 'volume', volume)];
-    if (savedAt === undefined || records.some((record) => isInRecovery(view, record))) continue;
-    for (const changed of loginsSince(view, Stack, service, savedAt)) {
+    if (records.some((record) => isInRecovery(view, record))) continue;
+    for (const changed of outdated.find((each) => each.volume === volume)?.logins ?? []) {
       if (!(await isRejected(ports, service, changed, signal))) continue;
       const variables = formatList(changed.variables);
       throw volumeDataError('restored-login-rejected', { name: nameOf('service', service), variables });
@@ -48,21 +107,8 @@ export async function requireRestoredLogins(ports: Ports, Spec: VolumeOperation[
   }
 }
 
-function loginsSince(view: View, stack: string, { Spec }: Service, time: string): ChangedLogin[] {
-  const { Services } = releaseAt(view, stack, time).release.content;
-  const read = payloadReader(view);
-  // A rotation changes the earlier revisions too, so only the age of a secret shows it.
-  const readEarlier: PayloadReader = (file) => {
-    const createdAt = view.get(file.kind, file.id)?.CreatedAt;
-    return createdAt !== undefined && Date.parse(createdAt) <= Date.parse(time) ? read(file) : undefined;
-  };
-  // This compares only services with the same data, so it also finds one that has been renamed.
-  const databases = Services.filter((earlier) => databaseOf(earlier.Spec) !== undefined);
-  return databases.flatMap((earlier) => changedLogins(earlier.Spec, Spec, readEarlier, read));
-}
-
 async function isRejected(
-  { clock, view, nodes }: Ports,
+  { clock, view, nodes }: Ports<'tryLogin'>,
   service: Service,
   { login }: ChangedLogin,
   signal: AbortSignal,

@@ -75,23 +75,8 @@ export class Server {
   }
 
   /** @param name Starts the error message, such as `the new version`. */
-  async awaitReadiness(name: string): Promise<void> {
-    const { engines, clock } = this.#options;
-    const startedAt = clock.now();
-    for (;;) {
-      const check = engines.volumes.exec(this.#containerId, { Cmd: readinessCommand(this.#database) }, this.#signal);
-      const [result] = await Promise.allSettled([resultOf(check)]);
-      if (result.status === 'fulfilled' && result.value === 0) return;
-      this.#signal.throwIfAborted();
-      const container = await engines.engine.inspectContainer(this.#containerId, this.#signal);
-      if (!container?.State.Running) throw failed(`${name} does not start: ${await this.#lastLogLines()}`);
-      // The exec has failed for another reason than the exit of the container.
-      if (result.status === 'rejected' && clock.now() - startedAt > MAX_START_POLL_MS * 10) throw result.reason;
-      const ageMs = clock.now() - startedAt;
-      if (ageMs > START_TIMEOUT_MS)
-        throw failed(`${name} is not ready after ${formatMs(ageMs)}: ${await this.#lastLogLines()}`);
-      await sleep(clock, Math.min(MAX_START_POLL_MS, Math.max(START_POLL_MS, ageMs / 10)), this.#signal);
-    }
+  awaitReadiness(name: string): Promise<void> {
+    return awaitReadiness(this.#options, this.#containerId, this.#database, name, this.#signal);
   }
 
   /** Shuts the server down. Unlogged tables survive only if that is clean. */
@@ -104,6 +89,32 @@ export class Server {
 
   #lastLogLines(): Promise<string> {
     return lastLogLines(this.#options, this.#containerId, this.#signal);
+  }
+}
+
+/** Waits until the server of any recognized database accepts connections. */
+export async function awaitReadiness(
+  options: ServerOptions,
+  containerId: ContainerId,
+  database: Parameters<typeof readinessCommand>[0],
+  name: string,
+  signal: AbortSignal,
+): Promise<void> {
+  const logLines = () => lastLogLines(options, containerId, signal);
+  const { engines, clock } = options;
+  const startedAt = clock.now();
+  for (;;) {
+    const check = engines.volumes.exec(containerId, { Cmd: readinessCommand(database) }, signal);
+    const [result] = await Promise.allSettled([resultOf(check)]);
+    if (result.status === 'fulfilled' && result.value === 0) return;
+    signal.throwIfAborted();
+    const container = await engines.engine.inspectContainer(containerId, signal);
+    if (!container?.State.Running) throw failed(`${name} does not start: ${await logLines()}`);
+    // The exec has failed for another reason than the exit of the container.
+    if (result.status === 'rejected' && clock.now() - startedAt > MAX_START_POLL_MS * 10) throw result.reason;
+    const ageMs = clock.now() - startedAt;
+    if (ageMs > START_TIMEOUT_MS) throw failed(`${name} is not ready after ${formatMs(ageMs)}: ${await logLines()}`);
+    await sleep(clock, Math.min(MAX_START_POLL_MS, Math.max(START_POLL_MS, ageMs / 10)), signal);
   }
 }
 

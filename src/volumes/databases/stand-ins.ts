@@ -2,6 +2,7 @@
 import type { StandInRequest } from '../../agent/index.ts';
 import {
   databaseOf,
+  dataNameOf,
   isWithinPath,
   type Mount,
   msToNanos,
@@ -126,4 +127,44 @@ export function sealedOnStaged(
     Env: [...(container.Env ?? []), 'POSTGRES_HOST_AUTH_METHOD=trust'],
   };
   return { ...base, Spec: { ...base.Spec, ContainerSpec } };
+}
+
+/** MariaDB and MySQL also read the file `my.cnf` in the directory that `MYSQL_HOME` names. */
+const MYSQL_HOME = '/run/ruche-passwords';
+const WITHOUT_GRANTS = { ID: 'without-grants', Data: btoa('[mysqld]\nskip-grant-tables\n'), IsTemplate: false };
+
+/**
+ * Returns a server in which passwords can be set without a login. It can write only to the restored volumes.
+ *
+ * @param restored The name that each restored volume has on the node.
+ */
+export function sealedForPasswords(
+  view: View,
+  template: TaskTemplate,
+  restored: ReadonlyMap<string, string>,
+): Omit<StandInRequest, 'id'> {
+  const { template: base, payloads } = withPayloads(view, sealedForUpgrade(template));
+  const container = base.Spec.ContainerSpec ?? {};
+  const Mounts = (container.Mounts ?? []).map((mount): Mount => {
+    if (!isShared(mount)) return mount;
+    const Source = restored.get(dataNameOf(mount));
+    if (Source === undefined) return { ...mount, ReadOnly: true };
+    if (Source === dataNameOf(mount) || mount.Type === 'bind') return { ...mount, Source };
+    const Subpath = mount.VolumeOptions?.Subpath;
+    return { Type: 'volume', Source, Target: targetOf(mount), ...(Subpath && { VolumeOptions: { Subpath } }) };
+  });
+  const withContainer = (changes: typeof container): TaskTemplate => ({
+    ...base,
+    Spec: { ...base.Spec, ContainerSpec: { ...container, Mounts, ...changes } },
+  });
+  if (databaseOf({ Labels: template.ServiceLabels ?? {} })?.name === 'PostgreSQL')
+    return { template: withContainer({}), payloads };
+
+  const File = { Name: `${MYSQL_HOME}/my.cnf`, UID: '0', GID: '0', Mode: 0o444 };
+  const changes = {
+    StopSignal: 'SIGTERM',
+    Env: [...(container.Env ?? []), `MYSQL_HOME=${MYSQL_HOME}`],
+    Configs: [...(container.Configs ?? []), { ConfigID: WITHOUT_GRANTS.ID, ConfigName: WITHOUT_GRANTS.ID, File }],
+  };
+  return { template: withContainer(changes), payloads: [...payloads, WITHOUT_GRANTS] };
 }

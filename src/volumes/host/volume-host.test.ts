@@ -329,6 +329,7 @@ describe('the I/O of a move', { ...skipUnless(canMove, 'requires root and rsync'
           isSnapshotRequest(request) ||
           isStandbyRequest(request) ||
           isUpgradeRequest(request) ||
+          request.operation === 'set-passwords' ||
           request.operation === 'dump-stopped'
         )
           return expect.unreachable();

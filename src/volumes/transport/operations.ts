@@ -14,6 +14,8 @@ import {
   type ExpectedVolume,
   type FileComparisonRequest,
   LOCAL_SNAPSHOT_PREFIX,
+  type LoginAttempt,
+  type RecognizedDatabase,
   SNAPSHOT_REASONS,
   type SnapshotGroup,
   type SnapshotHolder,
@@ -139,6 +141,14 @@ export interface UpgradePlan {
 /** The input of the request `dump-stopped`, as JSON. */
 export interface StoppedDumpPlan extends Omit<StandInRequest, 'id'> {
   readonly command: string;
+}
+
+/** The input of the request `set-passwords`, as JSON. */
+export interface PasswordPlan extends Omit<StandInRequest, 'id'> {
+  readonly database: Pick<RecognizedDatabase, 'name' | 'directory'>;
+  /** The name that the volume or the host path with the data has on the node. */
+  readonly volume: string;
+  readonly logins: ReadonlyArray<Pick<LoginAttempt, 'user' | 'password'>>;
 }
 
 /** The requests that a node's `UpgradeHost` serves. */
@@ -287,6 +297,7 @@ export type NodeRequest =
   | StandbyRequest
   | UpgradeRequest
   | { readonly operation: 'dump-stopped'; readonly volumes: readonly string[] }
+  | { readonly operation: 'set-passwords'; readonly operationId: string }
   | { readonly operation: 'ulimits' }
   | { readonly operation: 'prepare'; readonly task: TaskPreview }
   | { readonly operation: 'fetch'; readonly task: TaskPreview }

@@ -62,6 +62,7 @@ import {
   type NodeVolume,
   type OperationStream,
   PAUSE_LEASE_MS,
+  type PasswordPlan,
   type ProofRequest,
   type ReadOptions,
   type RevertRequest,
@@ -172,6 +173,11 @@ export class VolumeTransport {
   /** Reports whether a file of a volume has changed since a time of day, in milliseconds since the epoch. */
   hasChangedSince(nodeId: NodeId, volume: VolumeReference, sinceMs: number, signal: AbortSignal): Promise<boolean> {
     return this.#result(nodeId, { operation: 'find-changes', volume, sinceMs }, signal);
+  }
+
+  /** Sets passwords in the data of an operation, which no task may be using. It can be repeated. */
+  async setPasswords(nodeId: NodeId, operationId: string, plan: PasswordPlan, signal: AbortSignal): Promise<void> {
+    await resultOf(this.#call(nodeId, { operation: 'set-passwords', operationId }, signal, jsonInput(plan)));
   }
 
   /** Prepares the staged volume of an upgrade, while the old server runs in a container. */

@@ -221,6 +221,7 @@ export class ClusterData {
         return taken.length === names.length ? { UndoSnapshots: taken.map(({ id }) => id) } : {};
       },
       stageEmpty: (restore, signal) => stage(restore, signal, async () => []),
+      setPasswords: async () => undefined,
       checkLogins: async () => undefined,
       rehearseUpgrade: (operation, signal) => stage(operation, signal, async () => []),
       upgrade: async (operation, signal) => {

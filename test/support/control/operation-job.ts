@@ -16,6 +16,7 @@ export const noOperationIo: VolumeOperationIo = {
   upgrade: noIo,
   swap: noIo,
   load: noIo,
+  setPasswords: noIo,
   checkLogins: noIo,
   revert: noIo,
   discard: noIo,

@@ -10,7 +10,9 @@ import {
 import {
   type ChangedLogin,
   changedLogins,
+  databaseMountOf,
   databaseOf,
+  dataNameOf,
   describeChangedLogins,
   type LoginResult,
   nameOf,
@@ -19,6 +21,7 @@ import {
   replicatesItself,
   type Service,
   type ServiceSpec,
+  volumesOfSnapshot,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { apiError } from '../../errors.ts';
@@ -36,8 +39,8 @@ interface LoginChange {
 
 /**
  * Tries the new logins of an authorized plan, and returns a question for each one that cannot be tried. A rollback must
- * not depend on the server, so it only gets the questions. That includes one with data, because an account is changed before
- * its release, and so before that release's snapshot.
+ * not depend on the server, so it only gets the questions. A database whose data returns too gets none, because the
+ * restore sets its passwords.
  *
  * @throws {RucheError} `database-login-rejected`
  */
@@ -46,8 +49,11 @@ export async function checkPlannedLogins(
   { view, proposed, submission }: DeploymentPlan,
   signal: AbortSignal,
 ): Promise<Finding[]> {
+  const restored = (proposed.restores ?? []).flatMap(volumesOfSnapshot);
   const changes = submission.changes.flatMap(({ live, desired }) => {
     if (live === undefined || desired === undefined || replicatesItself(desired.Spec)) return [];
+    const mount = databaseMountOf(desired.Spec);
+    if (mount !== undefined && restored.includes(dataNameOf(mount))) return [];
     return { live, next: desired.Spec, logins: changedLogins(live.Spec, desired.Spec, payloadReader(proposed.view)) };
   });
   const unverified = proposed.origin === 'deploy' ? await verify(ports, view, changes, signal) : changes;

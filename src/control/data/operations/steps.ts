@@ -82,7 +82,9 @@ export interface VolumeOperationIo {
    * command.
    */
   load: Step;
-  /** Rejects if a restored database does not accept a login that its variables have got since its data was saved. */
+  /** Gives a restored database the passwords that its variables have got since its data was saved. */
+  setPasswords: Step;
+  /** Rejects if the running database does not accept one of those. */
   checkLogins: Step;
   /** Undoes the swap. */
   revert: Step;

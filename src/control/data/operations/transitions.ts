@@ -40,6 +40,9 @@ export interface Transition {
 /** Until the swap, the previous data is untouched, so the loss of the node ends the operation. */
 const onTarget = { findLoss: restore.findDownTarget, onFailure: 'abort' } as const;
 const stopping: Transition = { ...onTarget, dueAt: whenStopped, next: 'swapping' };
+/** The passwords are set only now, because the node may lack the memory for a second server. */
+const settingPasswords = { io: 'setPasswords', attempts: 3 } as const;
+const stoppingForFiles: Transition = { ...stopping, ...settingPasswords };
 const swapping: Transition = { io: 'swap', conclude: restore.handOver, next: 'starting', onFailure: 'retry' };
 const starting: Transition = { dueAt: start.dueAt, conclude: start.conclude, next: 'complete', onFailure: 'report' };
 const startingRestored: Transition = { ...starting, io: 'checkLogins', attempts: 3 };
@@ -85,13 +88,13 @@ const TRANSITIONS: Record<VolumeSource['Kind'], Partial<Record<OperationPhase, T
   },
   snapshot: {
     staging: { ...onTarget, io: 'unpack', attempts: 3, next: 'stopping' },
-    stopping,
+    stopping: stoppingForFiles,
     swapping,
     starting: startingRestored,
   },
   'local-snapshot': {
     staging: { ...onTarget, io: 'clone', attempts: 3, next: 'stopping' },
-    stopping: { ...stopping, next: 'finishing' },
+    stopping: { ...stoppingForFiles, next: 'finishing' },
     finishing: { ...onTarget, io: 'preserve', attempts: 2, next: 'swapping' },
     swapping,
     starting: startingRestored,
@@ -99,9 +102,9 @@ const TRANSITIONS: Record<VolumeSource['Kind'], Partial<Record<OperationPhase, T
   upload: {
     // The manager that receives the archive completes this phase. The leader only notices if that manager is gone.
     staging: { ...onTarget, dueAt: restore.uploadDeadline, conclude: restore.expireUpload, next: 'stopping' },
-    stopping,
+    stopping: stoppingForFiles,
     swapping,
-    starting,
+    starting: startingRestored,
   },
   upgrade: {
     staging: { ...beforeSwitch, io: 'rehearseUpgrade', attempts: 3, next: 'stopping' },
@@ -125,7 +128,7 @@ const TRANSITIONS: Record<VolumeSource['Kind'], Partial<Record<OperationPhase, T
     initializing: { ...awaitingLoader, conclude: dump.concludeInitialization, next: 'loading' },
     loading: { io: 'load', attempts: 1, findLoss: dump.findLoss, next: 'restarting', onFailure: 'revert' },
     // Restart the task after the load, because it may have cached what it read from the empty volumes.
-    restarting: { dueAt: whenStopped, next: 'resuming', onFailure: 'revert' },
+    restarting: { ...settingPasswords, dueAt: whenStopped, next: 'resuming', onFailure: 'revert' },
     resuming: { ...awaitingLoader, conclude: dump.concludeResumption, next: 'starting' },
     starting: startingRestored,
     reverting: {
