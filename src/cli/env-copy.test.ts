@@ -20,7 +20,10 @@ test("does not make the caller the author of another operator's value without tr
   expect(() => copyOfVariables('shop', source, [], [])).toThrow('--trust bob');
 });
 
-test('refuses a name or a stack without a stored value', () => {
+test('refuses a name without a stored value', () => {
   expect(() => copyOfVariables('shop', source, ['constructor'], [])).toThrow('no stored variable constructor');
-  expect(() => copyOfVariables('shpo', NOTHING_DEPLOYED, [], [])).toThrow('no stored variables');
+});
+
+test('asks for the rotated secrets also of a stack without variables', () => {
+  expect(copyOfVariables('shop', NOTHING_DEPLOYED, [], [])).toMatchObject({ Variables: [], RotatedSecretsOf: 'shop' });
 });

@@ -1,14 +1,13 @@
 /** Chooses the variables of `ruche env copy`. */
 import { formatList } from '../base/index.ts';
 import type { DeployedCheckout, RequestOf } from '../contract/index.ts';
-import { COMMAND } from '../model/index.ts';
 import { cliError } from './errors.ts';
 
 type Update = RequestOf<'POST /stacks/{name}/variables'>;
 
 /**
- * Returns the request that copies the stored variables of the stack `source`. Without `names`, it has all of them, and it replaces no
- * value, because the data of the other stack may already depend on that password.
+ * Returns the request that copies the stored variables of the stack `source`. Without `names`, it has all of them and the rotated
+ * secrets, and it replaces no value, because the data of the other stack may already depend on that password.
  *
  * The caller becomes the author of the copies, and an author's values can choose what a deployment reads from their machine. The value
  * of another operator therefore needs the same trust as in a deployment.
@@ -22,8 +21,6 @@ export function copyOfVariables(
   const values = new Map(Object.entries(Values));
   const chosen = names.length > 0 ? names : [...values.keys()];
   const refused = (reason: string) => cliError('env-copy-refused', { source, reason });
-  if (chosen.length === 0)
-    throw refused(`it has no stored variables; to store those of a file, use "${COMMAND.envImport}"`);
   const templates = new Map(Object.entries(Templates));
   const authors = new Map(Object.entries(OtherAuthors?.Variables ?? {}));
   const Variables = chosen.map((Name) => {
@@ -37,5 +34,6 @@ export function copyOfVariables(
     const Template = templates.get(Name);
     return Template === undefined ? { Name, Value } : { Name, Value, Template };
   });
-  return { Variables, KeepExisting: names.length === 0 };
+  if (names.length > 0) return { Variables, KeepExisting: false };
+  return { Variables, KeepExisting: true, RotatedSecretsOf: source };
 }

@@ -94,7 +94,7 @@ export function registerEnv(program: Command): void {
     });
 
   subcommand('copy')
-    .description('Copy the stored variables of another stack')
+    .description('Copy the stored variables of another stack. A new stack also gets its rotated secrets')
     .argument('<source>', 'Name of the other stack')
     .argument('[name...]', 'Variables to copy and to replace (default: all that this stack does not have)')
     .option('--trust <user>', 'Also copy the values that this user has set (repeatable)', collect)
@@ -184,7 +184,14 @@ async function update(name: string, body: Update, flags: EnvFlags): Promise<void
   const request = v1('POST /stacks/{name}/variables', { name, body });
   const daemon = await resolveDaemon(flags);
   const result = await fetchApi(daemon, request);
-  printPlain(...describeVariableUpdate(name, body, result));
+  const { CopiedSecrets = [] } = result;
+  const source = body.RotatedSecretsOf;
+  if (source !== undefined && body.Variables.length === 0 && CopiedSecrets.length === 0) {
+    const reason = `it has no stored variables; to store those of a file, use "${COMMAND.envImport}"`;
+    throw cliError('env-copy-refused', { source, reason });
+  }
+  if (body.Variables.length > 0 || source === undefined) printPlain(...describeVariableUpdate(name, body, result));
+  for (const secret of CopiedSecrets) printPlain(`The secret ${secret} has the rotated content of ${source}.`);
   if (!flags.deploy && result.Changed.length > 0)
     printPlain(
       `The change takes effect with the next "${COMMAND.deploy}". To apply it now, run ${quoteCommand({ Kind: 'apply-variables', Stack: name })}.`,

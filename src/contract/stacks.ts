@@ -407,6 +407,11 @@ const variableUpdateSchema = Type.Object(
     KeepExisting: optional(
       flag('With `true`, variables that have a value keep it, even if only the running release has it.'),
     ),
+    RotatedSecretsOf: optional(
+      text(
+        'Another stack that you operate. If this one has never been deployed, it gets copies of its rotated secrets.',
+      ),
+    ),
   },
   { title: 'VariableUpdate', additionalProperties: false },
 );
@@ -414,6 +419,7 @@ const variableUpdateSchema = Type.Object(
 const variableUpdateResultSchema = named('VariableUpdateResult', {
   Changed: list(text()),
   Imported: list(text(), 'It is always empty.'),
+  CopiedSecrets: optional(list(text())),
   ...warningProperties,
 });
 

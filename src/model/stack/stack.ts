@@ -181,6 +181,8 @@ export interface StoredStack extends Meta {
   readonly History: readonly RevisionRecord[];
   /** The store time at which a manager last removed a revision early to free disk space, and the name of that manager. */
   readonly HistoryShortened?: { readonly At: Instant; readonly Manager: string };
+  /** When a deployment last changed each login that the variables of a database declare, oldest first. */
+  readonly LoginChanges?: ReadonlyArray<{ readonly Volume: string; readonly User: string; readonly At: Timestamp }>;
   /** The deployment of the last entry of `History`. */
   readonly Deployment: Deployment;
   /**

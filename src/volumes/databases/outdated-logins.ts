@@ -55,15 +55,16 @@ export function outdatedLogins(view: View, Spec: OperationSpec): OutdatedLogins[
     // An archive can be of any age.
     const sinceMs = savedAt === undefined ? 0 : Date.parse(savedAt);
     // The volume also identifies a service that has been renamed.
-    const hasSameData = (spec: ServiceSpec) => {
-      const name = volumeOf(spec);
-      return name !== undefined && (original === undefined ? name : nameInCopy(stack, original, name)) === volume;
-    };
-    const changes = specsSince(view, original ?? stack, sinceMs)
-      .filter(hasSameData)
-      .flatMap((earlier) =>
-        changedLogins(withDataOf(service.Spec, earlier), service.Spec, readerAt(view, sinceMs), read),
-      );
+    const isSameData = (name: string | undefined) =>
+      name !== undefined && (original === undefined ? name : nameInCopy(stack, original, name)) === volume;
+    const since = (earlier: ServiceSpec) =>
+      changedLogins(withDataOf(service.Spec, earlier), service.Spec, readerAt(view, sinceMs), read);
+    const inHistory = specsSince(view, original ?? stack, sinceMs).filter((spec) => isSameData(volumeOf(spec)));
+    // The stack also remembers the changes whose revisions have expired.
+    const { LoginChanges = [] } = view.get('stack', stackId(original ?? stack)) ?? {};
+    const recorded = LoginChanges.filter(({ Volume, At }) => isSameData(Volume) && Date.parse(At) > sinceMs);
+    const remembered = since({}).filter(({ login }) => recorded.some(({ User }) => User === login?.user));
+    const changes = [...remembered, ...inHistory.flatMap(since)];
     const logins = [...new Map(changes.map((change) => [change.login?.user, change])).values()];
     return logins.length === 0 ? [] : { service, database, volume, logins };
   });

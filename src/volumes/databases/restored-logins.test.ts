@@ -2,6 +2,7 @@ import { expect, test } from 'vitest';
 import { ComposeWorld } from '../../../test/support/control/compose-world.ts';
 import { findOperation } from '../../control/index.ts';
 import type { ContainerId, LoginAttempt } from '../../model/index.ts';
+import { outdatedLogins } from './outdated-logins.ts';
 import { requireRestoredLogins } from './restored-logins.ts';
 
 const dataDirectory = '/var/lib/postgresql/data';
@@ -24,8 +25,8 @@ function rotate(world: ComposeWorld) {
 
 type Change = (world: ComposeWorld) => unknown;
 
-/** Restores data that accepts only one password, and that was saved between two changes. */
-function restore(before: Change, after: Change, accepted: string) {
+/** Restores data that was saved between two changes. */
+function restoreBetween(before: Change, after: Change) {
   const world = new ComposeWorld({ db: image });
   before(world);
   world.run(5);
@@ -38,6 +39,12 @@ function restore(before: Change, after: Change, accepted: string) {
   const Status = { ...task.Status, ContainerStatus: { ContainerID: 'db' as ContainerId } };
   world.commit({ preconditions: [], changes: [{ kind: 'put', table: 'task', object: { ...task, Status } }] });
   const { Spec } = findOperation(world.view, 'op') ?? expect.unreachable();
+  return { world, Spec };
+}
+
+/** Checks such data, which accepts only one password. */
+function restore(before: Change, after: Change, accepted: string) {
+  const { world, Spec } = restoreBetween(before, after);
   const tryLogin = async (_node: string, _container: string, { password }: LoginAttempt) =>
     password === accepted ? ('accepted' as const) : ('rejected' as const);
   const ports = { clock: world.clock, view: world.view, nodes: { tryLogin } };
@@ -57,4 +64,27 @@ test.each([
   ['secret', withSecret],
 ])('a restore succeeds with a %s that was already outdated when the data was saved', async (_kind, before) => {
   await expect(restore(before, () => undefined, 'other')).resolves.toBeUndefined();
+});
+
+function changeLongAgo(world: ComposeWorld) {
+  for (let release = 0; release < 12; release++)
+    world.up({ db: { volumes, environment: { POSTGRES_PASSWORD: 'new', RELEASE: String(release) } } });
+}
+
+function changeAndReturn(world: ComposeWorld) {
+  withVariable('new')(world);
+  withVariable('old')(world);
+}
+
+test.each([
+  ['has not changed', withVariable('old'), withVariable('old'), []],
+  ['has changed', withVariable('old'), withVariable('new'), ['new']],
+  ['has changed and returned', withVariable('old'), changeAndReturn, ['old']],
+  ['has changed before the kept revisions', withVariable('old'), changeLongAgo, ['new']],
+  ['has changed before the data was saved', changeAndReturn, () => undefined, []],
+  ['has been rotated', withSecret, rotate, ['new']],
+])('chooses the passwords to set if the variable %s', (_case, before, after, expected) => {
+  const { world, Spec } = restoreBetween(before, after);
+  const logins = outdatedLogins(world.view, Spec).flatMap((database) => database.logins);
+  expect(logins.map(({ login }) => login?.password)).toEqual(expected);
 });

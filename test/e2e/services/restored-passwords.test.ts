@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { commandsOn, requiresRestic } from '../../support/backups.ts';
+import { requiresMicromamba } from '../../support/conda.ts';
 import { importOfficialMariadb, importOfficialMysql, importOfficialPostgres } from '../../support/database-images.ts';
 import { LabSwarm } from '../../support/lab-swarm.ts';
 import { requiresMariadb } from '../../support/mariadb.ts';
@@ -36,7 +37,9 @@ const mariadb = {
 };
 const mysql = { ...mariadb, stack: 'mysql', image: 'mysql:9', importImage: importOfficialMysql };
 
-describe('restored data', { ...requiresRestic, ...requiresPostgres, ...requiresMariadb, timeout: 400_000 }, () => {
+const requirements = { ...requiresRestic, ...requiresPostgres, ...requiresMariadb, ...requiresMicromamba };
+
+describe('restored data', { ...requirements, timeout: 400_000 }, () => {
   let swarm: LabSwarm;
   let directory: string;
   const socket = () => swarm.socketOf('node1');
@@ -57,13 +60,13 @@ describe('restored data', { ...requiresRestic, ...requiresPostgres, ...requiresM
   test.each([postgres, mariadb, mysql])('gets the password of the variables in $image', async (server) => {
     const { stack, image, volume, variable, client, alter } = server;
     const service = `${stack}_db`;
-    async function deploy(password: string): Promise<void> {
+    async function deploy(password: string, name = stack): Promise<void> {
       const environment = { ...server.environment, [`${variable}_FILE`]: '/run/secrets/pw' };
       const db = withShortMonitor({ image, environment, volumes: [volume], secrets: ['pw'] });
       const file = { services: { db }, volumes: { data: {} }, secrets: { pw: { file: './pw' } } };
       await writeFile(join(directory, 'pw'), password);
       await writeFile(join(directory, 'compose.yaml'), JSON.stringify(file));
-      await ruche(`deploy --yes --pull never --name ${stack} -f ${directory}/compose.yaml`);
+      await ruche(`deploy --yes --pull never --name ${name} -f ${directory}/compose.yaml`);
     }
     const query = (password: string, statement = 'select 1', options = '') =>
       ruche(`exec -n ${options}${service} sh -c`, [client, password, statement]);
@@ -106,5 +109,16 @@ describe('restored data', { ...requiresRestic, ...requiresPostgres, ...requiresM
     await expectOnly('third', HOSTILE);
     await ruche(`volume import --yes ${stack}_data ${directory}/data.tar`);
     await expectOnly('third', HOSTILE);
+
+    // The documented rename keeps a rotated secret, although the project's file has its earlier content.
+    await query('third', alter('fourth'));
+    await writeFile(join(directory, 'pw'), 'fourth');
+    await ruche(`secret rotate ${stack}_pw ${directory}/pw`);
+    await ruche(`env copy ${stack} --stack renamed`);
+    await ruche(`stack rm ${stack}`);
+    await ruche(`volume export ${stack}_data ${directory}/renamed.tar`);
+    await ruche(`volume import renamed_data ${directory}/renamed.tar --stack renamed --node node1`);
+    await deploy('third', 'renamed');
+    await ruche('exec -n renamed_db sh -c', ['PGPASSWORD=$(cat /run/secrets/pw) psql -U postgres -w -c "select 1"']);
   });
 });

@@ -16,6 +16,7 @@ import type { Exchange } from '../../http/exchange.ts';
 import { commit } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
 import { warningFields } from '../warnings.ts';
+import { copyRotatedSecrets } from './rotated-secrets.ts';
 
 /**
  * Lists the stored variables by name. It copies an allowlist of fields, because viewers receive the result.
@@ -55,15 +56,16 @@ export function storedVariables(view: View, stack: string): DeployedCheckout['Va
 }
 
 export async function updateVariables(
-  { swarm }: ApiPorts,
+  ports: ApiPorts,
   exchange: Exchange,
-  { Variables, KeepExisting = false }: RequestOf<'POST /stacks/{name}/variables'>,
+  { Variables, KeepExisting = false, RotatedSecretsOf }: RequestOf<'POST /stacks/{name}/variables'>,
 ) {
   const stack = exchange.param('name');
   exchange.subject = { id: undefined, name: stack };
   const values = new Map(Variables.map(({ Name, ...content }) => [Name, content]));
+  const secrets = RotatedSecretsOf ? await copyRotatedSecrets(ports, exchange, RotatedSecretsOf, stack) : [];
   let update: ReturnType<typeof decideVariableChange> | undefined;
-  await commit(swarm, exchange.signal, 'the variables', (view, now) => {
+  await commit(ports.swarm, exchange.signal, 'the variables', (view, now) => {
     authorizeVariables(view, exchange.identity?.permissions, stack);
     update = decideVariableChange(
       view,
@@ -75,5 +77,10 @@ export async function updateVariables(
   });
   assert(update !== undefined, 'a commit decides its transaction');
   const warnings = warningsAbout(stack, { setting: update.warnings });
-  return { Changed: update.changed, Imported: [], ...warningFields(warnings) };
+  return {
+    Changed: update.changed,
+    Imported: [],
+    ...(secrets.length > 0 && { CopiedSecrets: secrets }),
+    ...warningFields(warnings),
+  };
 }

@@ -18,6 +18,7 @@ import {
   type Finding,
   findingsAbout,
   initialMeta,
+  timeOfDay,
   warningsAbout,
   withNamedSubject,
 } from '../../../../runtime/write-context.ts';
@@ -51,6 +52,7 @@ import { planDatabases } from '../volumes/database-files.ts';
 import { checkNoRecovery, checkNoRestore, findUnusableData } from '../volumes/existing-volumes.ts';
 import { endEarlierDeployment, lockAgainstOperations } from './earlier-deployment.ts';
 import { enforceRefusals, noteDigests, notesOfChecks } from './findings.ts';
+import { withLoginChanges } from './login-changes.ts';
 import { previewFields } from './previews.ts';
 import { oneThenAllServices, planComparison } from './release-baselines.ts';
 import { blockedUpdateWarnings } from './replace-blocked-deployment.ts';
@@ -192,6 +194,7 @@ export function decideSubmission(
       ...volumeFields(request, volumeSteps),
     },
     ...(TracksDataSince !== undefined && { TracksDataSince }),
+    ...withLoginChanges(view, stored, changes, timeOfDay(view, now)),
     ...keptJobResults(view, stored, changes),
     ...previews,
     Internal: { Revision: 0 },
