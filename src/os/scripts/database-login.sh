@@ -13,7 +13,16 @@ log_in_to_postgresql() {
 }
 
 log_in_to_mysql() {
-  MYSQL_PWD=$password "$client" --user="$user" "$1" --connect-timeout=10 --execute='do 0' 2>&1
+  MYSQL_PWD=$password "$client" --user="$user" "$1" --connect-timeout=10 --batch --skip-column-names --execute="${2:-do 0}" 2>&1
+}
+
+# Other containers log in as root@'%', which has a password of its own. Exits with 3 if that is another one.
+check_remote_root() {
+  [ "$user" = root ] || exit 0
+  query="select 'has remote root' from mysql.user where User = 'root' and Host = '%' and ssl_type = ''"
+  case $(log_in_to_mysql "$1" "$query") in *'has remote root') ;; *) exit 0 ;; esac
+  case $(log_in_to_mysql --host="$(uname -n)") in *'ERROR 1045'*) exit 3 ;; esac
+  exit 0
 }
 
 if [ "$1" = PostgreSQL ]; then
@@ -27,8 +36,8 @@ if [ "$1" = PostgreSQL ]; then
   case $error in *'password authentication failed'* | *'role "'*'" does not exist'*) exit 3 ;; esac
 else
   client=$(command -v mariadb || command -v mysql) || exit 1
-  error=$(log_in_to_mysql --protocol=socket) && exit
-  error=$error$(log_in_to_mysql --host=127.0.0.1) && exit
+  error=$(log_in_to_mysql --protocol=socket) && check_remote_root --protocol=socket
+  error=$error$(log_in_to_mysql --host=127.0.0.1) && check_remote_root --host=127.0.0.1
   case $error in *'ERROR 1045'*) exit 3 ;; esac
 fi
 exit 1

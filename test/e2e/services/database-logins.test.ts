@@ -74,6 +74,12 @@ describe('a changed password', { ...requiresRestic, ...requiresPostgres, ...requ
     await writeFile(join(directory, 'pw'), 'third\n');
     await expect(rotate()).rejects.toThrow(refusal);
     await ruche(`exec -n ${service} sh -c`, [alter, 'second $one', 'third']);
+    if (stack === 'mariadb') {
+      const remote = `MYSQL_PWD=third mariadb -uroot -e "create or replace user root@'%' identified by '$0'"`;
+      await ruche(`exec -n ${service} sh -c`, [remote, 'second $one']);
+      await expect(rotate()).rejects.toThrow(refusal);
+      await ruche(`exec -n ${service} sh -c`, [remote, 'third']);
+    }
     await rotate();
     await ruche(`backup now ${service} --dump`);
 

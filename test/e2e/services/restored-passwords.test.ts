@@ -3,7 +3,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { commandsOn, requiresRestic } from '../../support/backups.ts';
+import { commandsOn, requiresBtrfs, requiresRestic } from '../../support/backups.ts';
 import { requiresMicromamba } from '../../support/conda.ts';
 import { importOfficialMariadb, importOfficialMysql, importOfficialPostgres } from '../../support/database-images.ts';
 import { LabSwarm } from '../../support/lab-swarm.ts';
@@ -13,6 +13,8 @@ import { createFastRepository } from '../../support/restic-repository.ts';
 import { withShortMonitor } from '../../support/short-waits.ts';
 
 const HOSTILE = `it's "a" \\ $(pass) :word;`;
+
+const labels = { 'ruche.volume.snapshots': '1h' };
 
 const postgres = {
   stack: 'postgres',
@@ -37,32 +39,39 @@ const mariadb = {
 };
 const mysql = { ...mariadb, stack: 'mysql', image: 'mysql:9', importImage: importOfficialMysql };
 
-const requirements = { ...requiresRestic, ...requiresPostgres, ...requiresMariadb, ...requiresMicromamba };
+const requirements = {
+  ...requiresBtrfs,
+  ...requiresRestic,
+  ...requiresPostgres,
+  ...requiresMariadb,
+  ...requiresMicromamba,
+};
 
 describe('restored data', { ...requirements, timeout: 400_000 }, () => {
   let swarm: LabSwarm;
-  let directory: string;
+  let root: string;
   const socket = () => swarm.socketOf('node1');
   const { ruche } = commandsOn(socket);
 
   beforeAll(async () => {
-    directory = await mkdtemp(join(tmpdir(), 'ruche-passwords-'));
-    await writeFile(join(directory, 'key'), 'of the repository');
+    root = await mkdtemp(join(tmpdir(), 'ruche-passwords-'));
+    await writeFile(join(root, 'key'), 'of the repository');
     swarm = await LabSwarm.up('dbpass', { managers: 1, workers: 0, heartbeat: 'long' });
-    await createFastRepository(join(directory, 'repository'), join(directory, 'key'));
-    await ruche(`backup repository set ${directory}/repository --password-file ${directory}/key`);
+    await createFastRepository(join(root, 'repository'), join(root, 'key'));
+    await ruche(`backup repository set ${root}/repository --password-file ${root}/key`);
   }, 300_000);
   afterAll(async () => {
     await swarm?.down();
-    await rm(directory, { recursive: true, force: true });
+    await rm(root, { recursive: true, force: true });
   });
 
-  test.each([postgres, mariadb, mysql])('gets the password of the variables in $image', async (server) => {
+  test.concurrent.each([postgres, mariadb, mysql])('gets the password of the variables in $image', async (server) => {
     const { stack, image, volume, variable, client, alter } = server;
     const service = `${stack}_db`;
+    const directory = await mkdtemp(join(root, stack));
     async function deploy(password: string, name = stack): Promise<void> {
       const environment = { ...server.environment, [`${variable}_FILE`]: '/run/secrets/pw' };
-      const db = withShortMonitor({ image, environment, volumes: [volume], secrets: ['pw'] });
+      const db = withShortMonitor({ image, environment, volumes: [volume], secrets: ['pw'], deploy: { labels } });
       const file = { services: { db }, volumes: { data: {} }, secrets: { pw: { file: './pw' } } };
       await writeFile(join(directory, 'pw'), password);
       await writeFile(join(directory, 'compose.yaml'), JSON.stringify(file));
