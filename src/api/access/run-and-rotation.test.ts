@@ -57,6 +57,12 @@ test('an operator cannot rotate content into a privileged service or into anothe
   expect(await api.root('GET', '/secrets')).toHaveLength(2);
 });
 
+test('an operator cannot copy the rotated secrets of another stack', async () => {
+  const body = { Variables: [], RotatedSecretsOf: 'blog' };
+  const { status, raw } = await api.send(operator, 'POST', '/ruche/v1/stacks/shop/variables', body);
+  expect([status, raw]).toEqual([403, expect.stringContaining('not an operator of stack blog')]);
+});
+
 test('the privilege for a secret covers its rotated versions, but not their rotation', async () => {
   await api.root('POST', '/secrets/create', { Name: 'shared', Data: btoa('one') });
   await api.deploy(stackService('shop_reader', await withSecret('shared')));

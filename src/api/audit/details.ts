@@ -126,7 +126,8 @@ const v1Details: { readonly [E in V1Endpoint]?: Describe<Partial<RequestOf<E>>> 
   'POST /stacks/{name}/drill': (body, exchange) => ({ purpose: 'drill', ...clone(body, exchange) }),
   'DELETE /stacks/{name}': stack,
   'POST /stacks/{name}/restore': ({ RemovedAt, DryRun }) => ({ removedAt: RemovedAt, dryRun: DryRun }),
-  'POST /stacks/{name}/variables': ({ Variables = [] }) => ({
+  'POST /stacks/{name}/variables': ({ Variables = [], RotatedSecretsOf }) => ({
+    rotatedSecretsOf: RotatedSecretsOf,
     set: Variables.flatMap(({ Name, Value }) => (Value === null ? [] : Name)).join(','),
     removed: Variables.flatMap(({ Name, Value }) => (Value === null ? Name : [])).join(','),
   }),

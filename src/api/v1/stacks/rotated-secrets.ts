@@ -15,6 +15,8 @@ export async function copyRotatedSecrets(
   source: string,
   target: string,
 ): Promise<string[]> {
+  // A preview must not get the secrets of production.
+  if ([source, target].some((stack) => parentStackOf(stack) !== undefined)) return [];
   const view = await consistentView(swarm, signal);
   const copies = missingSecrets(view, source, target);
   const permissions = identity?.permissions;
@@ -34,8 +36,7 @@ export async function copyRotatedSecrets(
 /** Returns the rotated secrets of the source by their names in the target. The data of a deployed stack may depend on its own. */
 function missingSecrets(view: View, source: string, target: string): Map<string, Secret> {
   const missing = new Map<string, Secret>();
-  const hasPreview = [source, target].some((stack) => parentStackOf(stack) !== undefined);
-  if (hasPreview || baseRevision(view, target) !== undefined) return missing;
+  if (baseRevision(view, target) !== undefined) return missing;
   for (const { Kind, ID } of baseRevision(view, source)?.content.Payloads ?? []) {
     const secret = Kind === 'secret' ? view.get('secret', ID) : undefined;
     const { VersionOf, Rotation } = secret?.Internal ?? {};
