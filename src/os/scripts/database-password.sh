@@ -38,7 +38,10 @@ restore_rules() { [ ! -f "$data/pg_hba.conf.ruche" ] || mv "$data/pg_hba.conf.ru
 # The standard input has the statements. The server runs without its grant tables, so it asks for no password.
 set_in_mysql() {
   client=$(command -v mariadb || command -v mysql)
-  "$client" --user=root --protocol=socket --default-character-set=utf8mb4 --batch
+  output=$("$client" --user=root --protocol=socket --default-character-set=utf8mb4 --batch 2>&1) && return
+  # The client also repeats the failed statement, which may have a password.
+  printf '%s\n' "$output" | grep '^ERROR'
+  exit 1
 }
 
 # The first process of the container may not pass a signal on.

@@ -86,9 +86,12 @@ function runAction(
  */
 function mysqlStatements(logins: PasswordPlan['logins']): string {
   const literal = (text: string) => `x'${Buffer.from(text).toString('hex')}'`;
+  // A server that resolves no names ignores the accounts of a host name, and cannot alter them.
+  const isLoaded = "not @@skip_name_resolve or Host regexp '^(localhost|[0-9._]+)$|[%:/]'";
   const changes = logins.map(({ user, password }) => {
     const account = `quote(User), '@', quote(Host), ' identified by ', quote(convert(${literal(password)} using utf8mb4))`;
-    const accounts = `select group_concat(${account}) from mysql.user where cast(User as binary) = ${literal(user)}`;
+    const accounts = `select group_concat(${account}) from mysql.user
+      where cast(User as binary) = ${literal(user)} and (${isLoaded})`;
     return `set @change = coalesce(concat('alter user ', (${accounts})), 'do 0');
       prepare statement from @change;
       execute statement;`;
