@@ -53,7 +53,10 @@ export interface LocalNode {
 }
 
 /** The namespace and interface of a container's endpoint. */
-export type ContainerInterface = Pick<LocalTask, 'namespace' | 'interface' | 'hasEngineResolver' | 'otherNameServers'>;
+export type ContainerInterface = Pick<
+  LocalTask,
+  'namespace' | 'interface' | 'hasEngineResolver' | 'needsEngineResolver' | 'otherNameServers'
+>;
 
 interface GroupedRecords {
   network: NetworkRecord | undefined;
@@ -255,6 +258,7 @@ interface TaskRoutes {
   readonly dnsRoute: ReadonlyMap<string, NetworkId>;
   /** The tasks that are on an external macvlan or ipvlan network. */
   readonly withLanRouter: ReadonlySet<TaskId>;
+  readonly withNodeLocalNetwork: ReadonlySet<TaskId>;
 }
 
 /**
@@ -282,11 +286,13 @@ function chooseTaskRoutes(all: readonly GroupedRecords[], self: LocalNode): Task
   const defaultRoute = chooseAmong(({ Internal, Subnets }) => !Internal && Subnets.some(isIpv4));
   const internalRoute = chooseAmong(({ Internal, Subnets }) => Internal && Subnets.some(isIpv4));
   const onLans = tasksOn(isExternalLan);
+  const onNodeLocalNetworks = tasksOn(({ Driver }) => Driver !== undefined);
   return {
     defaultRoute,
     ipv6DefaultRoute: chooseAmong(({ Internal, Subnets }) => !Internal && !Subnets.every(isIpv4)),
     dnsRoute: new Map([...internalRoute].filter(([namespace]) => !defaultRoute.has(namespace))),
     withLanRouter: new Set(onLans.map(({ task }) => task.ID)),
+    withNodeLocalNetwork: new Set(onNodeLocalNetworks.map(({ task }) => task.ID)),
   };
 }
 
@@ -294,7 +300,9 @@ function localTasks(tasks: readonly TaskInNetwork[], self: LocalNode, routes: Ta
   return tasks
     .filter(({ NodeID }) => NodeID === self.nodeId)
     .map((task) => {
-      const { namespace, interface: index, hasEngineResolver, otherNameServers } = containerInterface(task, self);
+      const container = containerInterface(task, self);
+      const { namespace, interface: index, hasEngineResolver, otherNameServers } = container;
+      const mayUseEngineNetworks = task.ServiceID === NO_SERVICE || routes.withNodeLocalNetwork.has(task.ID);
       const isVia = (route: TaskRoutes['dnsRoute']) => route.get(namespace) === task.Network;
       // A Docker Engine chooses the default route of a standalone container, and publishes its ports through that route.
       const isEngineRouted = hasEngineResolver === true && task.ServiceID === NO_SERVICE;
@@ -306,6 +314,7 @@ function localTasks(tasks: readonly TaskInNetwork[], self: LocalNode, routes: Ta
         isVia(routes.dnsRoute) || (isVia(routes.defaultRoute) && isEngineRouted),
         task.HasNetAdmin === true || isEngineRouted,
         hasEngineResolver,
+        mayUseEngineNetworks || container.needsEngineResolver === true,
         // The node does not forward DNS queries for tasks that are only on internal networks.
         isVia(routes.defaultRoute) ? otherNameServers : undefined,
         isVia(routes.ipv6DefaultRoute) && !isEngineRouted,
@@ -323,6 +332,7 @@ const buildLocalTask = memoize(
     hasDnsRoute: boolean,
     ownsRoutes: boolean,
     hasEngineResolver: true | undefined,
+    needsEngineResolver: boolean,
     otherNameServers: readonly string[] | undefined,
     hasIpv6DefaultRoute: boolean,
     hasLanRouter: boolean,
@@ -334,6 +344,7 @@ const buildLocalTask = memoize(
     ...(isForwarding && { isForwarding }),
     ...(mac !== undefined && { mac }),
     ...(hasEngineResolver && { hasEngineResolver }),
+    ...(needsEngineResolver && { needsEngineResolver }),
     ...(otherNameServers && { otherNameServers }),
     ...(hasIpv6DefaultRoute && { hasIpv6DefaultRoute }),
     ...(hasLanRouter && { hasLanRouter }),

@@ -196,6 +196,8 @@ export interface LocalTask {
   readonly isForwarding?: true;
   /** Whether a Docker Engine runs its own DNS server in the task's namespace. */
   readonly hasEngineResolver?: true;
+  /** Whether 127.0.0.11 stays with that server, if there is one. Only the engine knows the names on its own networks. */
+  readonly needsEngineResolver?: true;
   /** The DNS servers that a container queries instead of the node, if it was created before it joined the network. */
   readonly otherNameServers?: readonly string[];
 }

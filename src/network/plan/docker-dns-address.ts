@@ -8,15 +8,19 @@ export const DOCKER_NAME_SERVER = '127.0.0.11';
 
 /**
  * Whether the node answers the task's queries to 127.0.0.11 through this endpoint. A Docker Engine has its own server at
- * that address, which forwards queries to the node.
+ * that address. The node takes its place if it can, because that server knows no stacks, and returns any container that has
+ * the name as its hostname.
  */
-export function servesDockerNameServer({ hasDefaultRoute, hasDnsRoute, hasEngineResolver }: LocalTask): boolean {
-  return (hasDefaultRoute || hasDnsRoute) && hasEngineResolver !== true;
+export function servesDockerNameServer(task: LocalTask): boolean {
+  return (task.hasDefaultRoute || task.hasDnsRoute) && !(task.hasEngineResolver && task.needsEngineResolver);
 }
 
 /**
  * Returns the route that makes a task send queries for 127.0.0.11 from its own address. The source would otherwise be
  * 127.0.0.1, which cannot leave the namespace unless `route_localnet` exposes the task's loopback to its neighbors.
+ *
+ * The route also cuts the task off from a Docker Engine's server. The engine adds it before the task's process starts, whereas the
+ * node can add its rules only afterward. A query in between is lost and repeated, and never gets the engine's response.
  */
 export function dockerNameServerItems({ nodeAddresses }: TaskNetwork, task: LocalTask): readonly Item[] {
   const gateway = nodeAddresses.find(isIpv4);

@@ -7,10 +7,11 @@ import { HOST_NAMESPACE } from './names.ts';
 import { planNode } from './plan.ts';
 
 const desired = demoDesiredState(demoNetwork());
+const dnsRoutes = ['169.254.255.53/32', '127.0.0.11/32'].map((to) => ({ to, via: '10.0.1.2' }));
 
 test("creates a task's link with its end in the host namespace and returns the planned routes", () => {
   const { creation, removal, ...rest } = engineLink(desired, '10.0.1.3', 'rd1') ?? {};
-  expect(rest).toEqual({ gateway: '10.0.1.2', routes: [{ to: '169.254.255.53/32', via: '10.0.1.2' }] });
+  expect(rest).toEqual({ gateway: '10.0.1.2', routes: dnsRoutes });
   expect(creation).toMatchObject([
     { namespace: 'r-net-demo', requests: [{ kind: { peer: { namespace: HOST_NAMESPACE } } }] },
   ]);
@@ -22,14 +23,19 @@ test("creates a task's link with its end in the host namespace and returns the p
   expect(engineLink(desired, '10.0.1.4', 'rd1')).toBeUndefined();
 });
 
-test('gives a task without a default route only a route to the DNS server', () => {
+test('gives a task without a default route only routes to the DNS server', () => {
   const [task] = demoNetwork().tasks;
   const internal = demoNetwork({
     isInternal: true,
     tasks: task ? [{ ...task, hasDefaultRoute: false, hasDnsRoute: true }] : [],
   });
   const { gateway, routes } = engineLink(demoDesiredState(internal), '10.0.1.3', 'rd1') ?? {};
-  expect([gateway, routes]).toEqual([undefined, [{ to: '169.254.255.53/32', via: '10.0.1.2' }]]);
+  expect([gateway, routes]).toEqual([undefined, dnsRoutes]);
+});
+
+test("keeps the engine's resolver reachable for a task that needs it", () => {
+  const tasks = demoNetwork().tasks.map((task) => ({ ...task, needsEngineResolver: true as const }));
+  expect(engineLink(demoDesiredState(demoNetwork({ tasks })), '10.0.1.3', 'rd1')?.routes).toEqual([dnsRoutes[0]]);
 });
 
 test('leaves a link alone until the engine has moved its peer into the container', () => {

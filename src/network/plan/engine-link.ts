@@ -1,5 +1,6 @@
 import { type Batch, createPortCommand, deleteLinksBatch, netlinkBatch } from './commands.ts';
 import type { DesiredNetwork, DesiredNetworks, LocalTask } from './desired-state.ts';
+import { dockerNameServerItems } from './docker-dns-address.ts';
 import { HOST_NAMESPACE, sandboxName, stripPrefixLength } from './names.ts';
 import { portItem, taskItems } from './sandbox.ts';
 
@@ -30,7 +31,7 @@ export function engineLink(desired: DesiredNetworks, address: string, device: st
   const { network, task } = found;
   const sandbox = sandboxName(desired.owner, network.id);
   const port = portItem(task, network.mtu);
-  const items = taskItems(network, task);
+  const items = [...taskItems(network, task), ...dockerNameServerItems(network, { ...task, hasEngineResolver: true })];
   const taskEnd = items.find((item) => item.kind === 'link');
   const peer = { name: device, namespace: HOST_NAMESPACE, mtu: taskEnd?.mtu, mac: taskEnd?.mac };
   const routes = items.flatMap((item) => (item.kind === 'route' ? [item] : []));

@@ -544,9 +544,13 @@ test('adds no route that overlaps an existing host route', () => {
   for (const range of ['10.0.1.0/24', '10.0.0.0/16', '10.0.1.77/32']) expect(routes([range])).toEqual([]);
 });
 
-test('leaves 127.0.0.11 to a Docker Engine that has its own DNS server there', () => {
+test('takes 127.0.0.11 from a Docker Engine, unless the task needs its resolver', () => {
   const network = demoNetwork();
-  const tasks = network.tasks.map((task) => ({ ...task, hasEngineResolver: true as const }));
-  expect(JSON.stringify(textsOf(planNode(demoDesiredState(network))))).toContain('127.0.0.11');
-  expect(JSON.stringify(textsOf(planNode(demoDesiredState({ ...network, tasks }))))).not.toContain('127.0.0.11');
+  const planWith = (fields: object) => {
+    const tasks = network.tasks.map((task) => ({ ...task, ...fields }));
+    return JSON.stringify(textsOf(planNode(demoDesiredState({ ...network, tasks }))));
+  };
+  expect(planWith({ needsEngineResolver: true })).toContain('127.0.0.11 udp dport 53 dnat');
+  expect(planWith({ hasEngineResolver: true })).toMatch(/priority -101;.*127.0.0.11 udp dport 53 dnat/);
+  expect(planWith({ hasEngineResolver: true, needsEngineResolver: true })).not.toContain('127.0.0.11');
 });

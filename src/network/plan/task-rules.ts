@@ -19,7 +19,11 @@ export function taskRules(
 ): RuleSet {
   const dnsRules = endpoints.flatMap(dnsRulesOf);
   const chains = new Map<string, readonly string[]>(publishedLink && taskReplyChains(publishedLink));
-  if (dnsRules.length > 0) chains.set('to_dns', ['type nat hook output priority -100;', ...dnsRules]);
+  const replacesEngineResolver = endpoints.some((task) => task.hasEngineResolver && servesDockerNameServer(task));
+  // A Docker Engine redirects the same queries at priority -100, and the first translation wins.
+  const priority = replacesEngineResolver ? -101 : -100;
+  if (dnsRules.length > 0) chains.set('to_dns', [`type nat hook output priority ${priority};`, ...dnsRules]);
+  if (replacesEngineResolver) chains.set('dns_zone', dnsZoneRules);
   if (endpoints.some(({ otherNameServers }) => otherNameServers)) chains.set('dns_source', dnsSourceRules);
   if (ingressSubnets.length > 0) chains.set('time_wait_reuse', timeWaitReuseRules(ingressSubnets));
   return { family: 'inet', sets: new Map(), chains };
@@ -43,6 +47,15 @@ function redirectQueries(match: string): readonly string[] {
 function dnsRedirectRules({ otherNameServers = [] }: LocalTask): readonly string[] {
   return otherNameServers.flatMap((server) => redirectQueries(`ip daddr ${server} rt ip nexthop != ${server}`));
 }
+
+/**
+ * A query that a task sends before its rules exist leaves a conntrack entry with the engine's translation. nginx keeps its socket,
+ * so each retry would use that entry and keep it alive. In another zone, the next packet starts a new flow.
+ */
+const dnsZoneRules = [
+  'type filter hook output priority raw;',
+  ...['udp', 'tcp'].map((protocol) => `ip daddr ${DOCKER_NAME_SERVER} ${protocol} dport 53 ct original zone set 53`),
+];
 
 /** A redirected query has the source address of the container's default route, which is on another network. */
 const dnsSourceRules = ['type nat hook postrouting priority srcnat;', `ip daddr ${NAME_SERVER} masquerade`];

@@ -214,8 +214,6 @@ type Row = readonly [
   differences?: {
     /** The response of Ruche's DNS server. */
     readonly ruche?: string;
-    /** The response of a Docker Engine's resolver, which knows the containers on its node and forwards other names. */
-    readonly engine?: string;
   },
 ];
 
@@ -235,7 +233,7 @@ const NAMES: readonly Row[] = [
   ['A shared', 'direct.1@front, direct.2@front'],
   ['A {name Global}', 'Global@front'],
   ['A db.example.test', 'Global@front'],
-  ['A same', 'VIP same@back, same.1@back', { ruche: 'VIP same@back', engine: 'same.1@back' }],
+  ['A same', 'VIP same@back, same.1@back', { ruche: 'VIP same@back' }],
 
   ['A web.front', 'VIP web@front'],
   ['A tasks.www.front', 'web.1@front, web.2@front'],
@@ -251,7 +249,7 @@ const NAMES: readonly Row[] = [
 
   ['A starting', FORWARDED, { ruche: 'VIP starting@front' }],
   ['A tasks.starting', FORWARDED, { ruche: 'NODATA' }],
-  ['A starting-host', FORWARDED, { engine: 'starting.1@front' }],
+  ['A starting-host', FORWARDED],
 
   ['PTR web.1@front', '{name web.1}.front'],
   ['PTR Global@front', '{name Global}.front'],
@@ -270,7 +268,7 @@ const STANDALONE_NAMES: readonly Row[] = [
   ['A box-host', 'box@front'],
   ['A {id box}', 'box@front'],
   ['A box.front', 'box@front'],
-  ['A mixed', 'VIP web@front, box@front', { engine: 'box@front' }],
+  ['A mixed', 'VIP web@front, box@front'],
   ['PTR box@front', 'box.front'],
 ];
 
@@ -371,11 +369,9 @@ describe.each<Platform>(['swarm', 'embedded', 'docker'])('names on %s', (platfor
 
     async function expectTable(client: string, server: string, protocol: 'udp' | 'tcp', rows: readonly Row[]) {
       const labels = new Map([...addresses].map(([label, address]) => [address, label]));
-      const hasEngineResolver = platform === 'docker' && server !== NAME_SERVER;
-      const expected = rows.map(([query, swarm, { ruche = swarm, engine } = {}]) => {
-        const fromRuche = hasEngineResolver ? (engine ?? ruche) : ruche;
-        return `${query}: ${expand(platform === 'swarm' ? swarm : fromRuche)}`;
-      });
+      const expected = rows.map(
+        ([query, swarm, { ruche = swarm } = {}]) => `${query}: ${expand(platform === 'swarm' ? swarm : ruche)}`,
+      );
       const queryAll = async () =>
         (await queryDns(pidOf(client), server, protocol, rows.map(toQuestion))).map((records, index) => {
           const texts = records.map((record) => labels.get(record) ?? record);
@@ -398,7 +394,7 @@ describe.each<Platform>(['swarm', 'embedded', 'docker'])('names on %s', (platfor
     });
 
     if (platform === 'docker')
-      test("a task's resolv.conf bypasses the engine's resolver, which would prefer any local hostname", async () => {
+      test("a task's resolv.conf lists the node's server", async () => {
         const file = await docker(`exec ${containers.get('client.1')?.Id} cat /etc/resolv.conf`);
         expect(file.match(/^nameserver .*/gm)).toEqual([`nameserver ${NAME_SERVER}`]);
       });

@@ -18,6 +18,7 @@ import {
   type RunWithInput,
   tableName,
 } from '../../../network/index.ts';
+import { RESOLV_CONF } from './resolver-files.ts';
 import type { NamedContainer } from './standalone-containers.ts';
 
 const TIMEOUT_MS = 30_000;
@@ -305,7 +306,11 @@ export class ContainerSandboxes {
 
   /** Names the container's namespace and records its addresses. Returns false if the container has exited. */
   async #register(
-    { otherNameServers, ...container }: Omit<SandboxedContainer, 'pid' | 'sandboxes'> & ContainerNameServers,
+    {
+      otherNameServers,
+      needsEngineResolver,
+      ...container
+    }: Omit<SandboxedContainer, 'pid' | 'sandboxes'> & ContainerNameServers,
     pid: number,
   ): Promise<boolean> {
     const { id, names } = container;
@@ -315,6 +320,7 @@ export class ContainerSandboxes {
       const location = {
         namespace: name,
         hasEngineResolver: true,
+        ...(needsEngineResolver && { needsEngineResolver }),
         ...(otherNameServers && { otherNameServers }),
       } as const;
       this.#containers.set(id, { ...container, pid, sandboxes: await this.#addressesIn(location, names) });
@@ -393,11 +399,13 @@ export interface ContainerNameServers {
   readonly nameServers?: readonly string[] | undefined;
   /** Servers that the container queries instead of the node's DNS server. The node intercepts these queries. */
   readonly otherNameServers?: readonly string[];
+  /** Whether the container has further servers that only the engine's resolver tries, because its resolv.conf lacks them. */
+  readonly needsEngineResolver?: boolean;
 }
 
 /** Determines the DNS servers of a Docker Engine container that is currently in the given cluster subnets. */
 async function containerNameServers(
-  { HostConfig, Config }: Pick<ContainerInspect, 'HostConfig' | 'Config'>,
+  { HostConfig, Config, Mounts }: Pick<ContainerInspect, 'HostConfig' | 'Config' | 'Mounts'>,
   subnets: readonly string[],
 ): Promise<ContainerNameServers> {
   const configured = HostConfig?.Dns ?? [];
@@ -408,6 +416,7 @@ async function containerNameServers(
         subnets,
         grantsNetAdmin(HostConfig ?? {}),
       ),
+      needsEngineResolver: configured.length > 1 && !Mounts?.some(({ Destination }) => Destination === RESOLV_CONF),
     };
   // A container that runs a DNS server may itself be one of the node's upstream servers, which would cause a loop.
   if (hasNameServerInSubnets(configured, subnets) || '53/udp' in (Config.ExposedPorts ?? {})) return {};

@@ -5,11 +5,11 @@ import type { ContainerCreate, ContainerEndpoint } from '../../../engine/index.t
 import { normalPath } from '../../../model/index.ts';
 import { readIfExists } from '../../../os/index.ts';
 
-const RESOLV_CONF = '/etc/resolv.conf';
+export const RESOLV_CONF = '/etc/resolv.conf';
 
 /**
- * Makes the tasks of a Docker Engine query the node's name server. The engine's own resolver knows no stacks, and would
- * return any container of this node that has the name as its hostname.
+ * Gives the tasks of a Docker Engine the resolv.conf that they have on the embedded engine. The engine's own file lists only
+ * 127.0.0.11, where the node responds only after it has seen the container start, so a program's first query would time out.
  *
  * Each container has its own file, because some entrypoints write to it.
  */
