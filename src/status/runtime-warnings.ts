@@ -1,6 +1,6 @@
 import { formatList } from '../base/index.ts';
 import type { ClusterStatus } from '../contract/index.ts';
-import { visibleView } from '../control/index.ts';
+import { hasDockerEngine, visibleView } from '../control/index.ts';
 import {
   advise,
   describeCaveat,
@@ -166,10 +166,6 @@ function describeUserNamespaceGaps(nodes: readonly Node[]): string[] {
   );
   byObstacle.delete(undefined);
   return Array.from(byObstacle, ([obstacle, affected]) => `on ${formatNames(affected)}, because ${obstacle}`);
-}
-
-function hasDockerEngine({ Description }: Node): boolean {
-  return Description?.Engine?.EngineVersion?.includes('+ruche.') === false;
 }
 
 function formatNames(nodes: readonly Node[]): string {

@@ -9,11 +9,13 @@ import { withIpv6Choice } from './effects/ipv6-clients.ts';
 import type { DeployRequest, PlanInputs } from './inputs.ts';
 import { withColocation } from './placement/colocation.ts';
 import { withConnectionWarnings } from './placement/connections.ts';
+import { withEngineNameRefusals } from './placement/engine-names.ts';
 import { type ProposedRevision, withFindings } from './proposed-revision.ts';
 import { resolveNames } from './request/resolve-names.ts';
 import { withComposeStartup } from './specs/compose-startup.ts';
 import { withDatabasePortRefusals } from './specs/database-ports.ts';
 import { withDefaultOverlap, withDefaultStrategy, withWrittenOrders } from './specs/update-order.ts';
+import { withVolumeOptionRefusals } from './volumes/changed-options.ts';
 import { withCopiedPasswordRefusals } from './volumes/copied-passwords.ts';
 import { withDatabaseDirectories, withDumpSchedules, withHostnameQuestions } from './volumes/databases.ts';
 import { withExistingVolumes } from './volumes/existing-volumes.ts';
@@ -73,6 +75,8 @@ export const PLAN_STEPS: readonly PlanStep[] = [
   { name: 'plan-data-moves', run: (proposed, { sent }) => withDataMoves(proposed, sent.Protection) },
   { name: 'colocate-services', run: colocateServices },
   { name: 'check-connections', run: withConnectionWarnings },
+  { name: 'check-volume-options', run: withVolumeOptionRefusals },
+  { name: 'check-engine-names', run: withEngineNameRefusals },
   {
     name: 'check-database-ports',
     run: (proposed, request, { volumes }) => withDatabasePortRefusals(proposed, request, volumes?.images),
