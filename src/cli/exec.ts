@@ -9,6 +9,7 @@ import { cliError } from './errors.ts';
 import { BROKEN_PIPE_STATUS } from './exit-status.ts';
 import { collect, parsePastTime } from './options.ts';
 import { printable, printNote, writeError } from './output.ts';
+import { onceUnpaused } from './paused-container.ts';
 import { type ProcessFlags, streamsOf, withProcessOptions } from './process-options.ts';
 import { pickContainer } from './tasks.ts';
 
@@ -97,8 +98,10 @@ async function executeIn(
     WorkingDir: flags.workdir,
     Env: env.map((entry) => (process.env[entry] === undefined ? entry : `${entry}=${process.env[entry]}`)),
   };
-  const { Id } = await fetchApi<{ Id: string }>(daemon, `/containers/${container}/exec`, { body });
-  const socket = await upgradeApi(daemon, `/exec/${Id}/start`, terminal);
+  const { Id, socket } = await onceUnpaused(container, async () => {
+    const { Id } = await fetchApi<{ Id: string }>(daemon, `/containers/${container}/exec`, { body });
+    return { Id, socket: await upgradeApi(daemon, `/exec/${Id}/start`, terminal) };
+  });
   const output = await connectStandardStreams(daemon, socket, {
     hasTerminal: tty,
     hasInput: interactive,
