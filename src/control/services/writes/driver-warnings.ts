@@ -3,10 +3,13 @@ import {
   equalCanonical,
   hasSnapshots,
   hostNeedsOf,
+  matchesConstraints,
   type ServiceSpec,
   unmetNeeds,
+  type VolumeRecord,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
+import { constraintsOf } from '../../replicas/tasks/index.ts';
 
 /** Warns about devices, and log and volume driver settings, that the nodes will not be able to apply. */
 export function driverWarnings(view: View, spec: ServiceSpec, previous?: ServiceSpec): readonly string[] {
@@ -36,16 +39,28 @@ function deviceWarnings(view: View, spec: ServiceSpec): string[] {
   return [`no node has the ${[...missing].join(' and the ')}, so no task will run until a node does`];
 }
 
+/** Reports whether a service may run on a node that supports snapshots, and has no data on another kind of node. */
+export function canHaveSnapshots(view: View, spec: ServiceSpec): boolean {
+  if (dataWithoutPool(view, spec).length > 0) return false;
+  const constraints = constraintsOf(spec.TaskTemplate);
+  for (const node of view.list('node'))
+    if (!node.Description?.Internal?.PoolUnsupported && matchesConstraints(constraints, node)) return true;
+  return false;
+}
+
+function dataWithoutPool(view: View, spec: ServiceSpec): VolumeRecord[] {
+  return [...view.byName('service', spec.Name ?? '')]
+    .flatMap(({ ID }) => [...view.find('volumeRecord', 'service', ID)])
+    .filter(({ NodeID }) => view.get('node', NodeID)?.Description?.Internal?.PoolUnsupported);
+}
+
 /** The tasks stay with their data, so it does not help that another node supports snapshots. */
 function poolWarnings(view: View, spec: ServiceSpec): string[] {
   if (!hasSnapshots(spec)) return [];
-  return [...view.byName('service', spec.Name ?? '')]
-    .flatMap(({ ID }) => [...view.find('volumeRecord', 'service', ID)])
-    .filter(({ NodeID }) => view.get('node', NodeID)?.Description?.Internal?.PoolUnsupported)
-    .map(
-      ({ Name, Hostname }) =>
-        `${Name} is on ${Hostname}, which has no btrfs or uses the Docker Engine, so no new task can start with ruche.volume.snapshots: move the data with "${COMMAND.volumeMove}" first`,
-    );
+  return dataWithoutPool(view, spec).map(
+    ({ Name, Hostname }) =>
+      `${Name} is on ${Hostname}, which has no btrfs or uses the Docker Engine, so no new task can start with ruche.volume.snapshots: move the data with "${COMMAND.volumeMove}" first`,
+  );
 }
 
 /** As in the scheduler, a node that lists no log drivers is assumed to have all of them. */

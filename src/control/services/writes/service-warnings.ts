@@ -44,8 +44,12 @@ import {
 import type { View } from '../../../store/index.ts';
 import { implicitMounts } from '../../volumes/records/index.ts';
 
-/** Returns the warnings that depend only on the spec. */
-export function serviceWarnings(spec: ServiceSpec): readonly string[] {
+/**
+ * Returns the warnings that depend only on the spec.
+ *
+ * @param suggestsSnapshots False if the service's nodes do not support them.
+ */
+export function serviceWarnings(spec: ServiceSpec, suggestsSnapshots = true): readonly string[] {
   const { TaskTemplate = {} } = spec;
   const limit = limits(TaskTemplate);
   const reserved = reservations(TaskTemplate);
@@ -63,7 +67,7 @@ export function serviceWarnings(spec: ServiceSpec): readonly string[] {
     ...volumeWarnings(spec),
     ...volumeAffinityWarnings(spec),
     ...backupWarnings(spec),
-    ...pauseWarnings(spec),
+    ...pauseWarnings(spec, suggestsSnapshots),
     ...snapshotWarnings(spec),
     ...standbyWarnings(spec),
     ...restoreWarnings(spec),
@@ -80,9 +84,10 @@ export function updateWarnings(
   before: ServiceSpec,
   after: ServiceSpec,
   kind: 'update' | 'rollback',
+  suggestsSnapshots = true,
 ): readonly string[] {
-  const existing = new Set(serviceWarnings(before));
-  const added = serviceWarnings(after).filter((warning) => !existing.has(warning));
+  const existing = new Set(serviceWarnings(before, suggestsSnapshots));
+  const added = serviceWarnings(after, suggestsSnapshots).filter((warning) => !existing.has(warning));
   const tasksOf = (spec: ServiceSpec) => ({ TaskTemplate: taskSpecOf(spec), EndpointSpec: spec.EndpointSpec ?? {} });
   if (isEquivalentSpec(tasksOf(before), tasksOf(after)) && labelsKeepTasks(before.Labels, after.Labels)) return added;
   return [...new Set([...added, ...sharedVolumeWarnings(after, kind)])];
@@ -195,7 +200,7 @@ function backupWarnings(spec: ServiceSpec): readonly string[] {
 }
 
 /** Announces that scheduled backups pause the tasks for as long as they read a volume without snapshots. */
-function pauseWarnings(spec: ServiceSpec): readonly string[] {
+function pauseWarnings(spec: ServiceSpec, suggestsSnapshots: boolean): readonly string[] {
   if (!hasBackupSchedule(spec)) return [];
   const pooled = snapshotMounts(spec);
   const plain = archivedMounts(spec).filter((mount) => !pooled.includes(mount));
@@ -204,7 +209,7 @@ function pauseWarnings(spec: ServiceSpec): readonly string[] {
   if (hasSnapshots(spec)) return [`${pause}, because ruche.volume.ignore excludes that from the snapshots`];
   const dumpOnly = `the label ${DUMP_ONLY_LABEL}=true`;
   const remedies = [
-    ...(spec.Mode?.Global === undefined ? ['add the label ruche.volume.snapshots=24h'] : []),
+    ...(suggestsSnapshots && spec.Mode?.Global === undefined ? ['add the label ruche.volume.snapshots=24h'] : []),
     ...(hasDump(spec) ? [`add ${dumpOnly} if the dump has all of the data`] : []),
   ];
   return [`${pause}: to avoid that, ${remedies.join(', or ') || `add ruche.backup.command and ${dumpOnly}`}`];

@@ -58,7 +58,7 @@ import { keepDeclaredLocations, keepImplicitVolumes } from '../../volumes/record
 import { requestedReplicas } from '../autoscale/index.ts';
 import { rollBackSpec, specToRestore, updateSpec } from '../update/index.ts';
 import { markClaims } from './claims.ts';
-import { driverWarnings } from './driver-warnings.ts';
+import { canHaveSnapshots, driverWarnings } from './driver-warnings.ts';
 import {
   keepProtection,
   keptProtectionWarnings,
@@ -151,7 +151,10 @@ export function serviceCreation(view: View, request: ServiceRequest, context: Wr
     ],
     changes: [{ kind: 'put', table: 'service', object, newVersion: true }],
   };
-  const warnings = warningsAbout(name, { spec: serviceWarnings(accepted), ...clusterWarnings(view, id, spec) });
+  const warnings = warningsAbout(name, {
+    spec: serviceWarnings(accepted, canHaveSnapshots(view, spec)),
+    ...clusterWarnings(view, id, spec),
+  });
   return { id, name, transaction, warnings };
 }
 
@@ -296,7 +299,7 @@ function changeWarnings(
 ): WarningMessages {
   const before = service.Spec;
   return {
-    spec: updateWarnings(before, after, kind),
+    spec: updateWarnings(before, after, kind, canHaveSnapshots(view, after)),
     'label-ignored': ignoredLabelWarnings(after),
     ...clusterWarnings(view, service.ID, after, before),
   };

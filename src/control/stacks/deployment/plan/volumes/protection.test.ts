@@ -7,6 +7,8 @@ import { findInheritedAccess } from '../../../../cluster/feature-level/inherited
 import { findArchivedMounts } from '../../../../data/backups/backup-plan.ts';
 import { runToCompletion } from '../../../../runtime/steps.ts';
 import { putIfUnchanged } from '../../../../runtime/writes.ts';
+import { canHaveSnapshots } from '../../../../services/writes/driver-warnings.ts';
+import { serviceWarnings } from '../../../../services/writes/service-warnings.ts';
 import { unrestrictedCaller } from '../inputs.ts';
 import { planDeployment } from '../plan-deployment.ts';
 import { acceptStackRequest } from '../request/accept-request.ts';
@@ -347,4 +349,23 @@ test('a service whose backups lack its files since version 0.6 must choose', () 
   expect(findArchivedMounts(world.view, world.named('db'))).toEqual([]);
   expect(() => plan({ ...dumping(), app })).toThrow('its backups have only its dump');
   for (const value of ['true', 'false']) expect(() => plan(dumping({ 'ruche.backup.dump-only': value }))).not.toThrow();
+});
+
+test('the warning about the pause of a backup suggests snapshots only if a node supports them', () => {
+  const Mounts = [{ Type: 'volume', Source: 'files', Target: '/files' } as const];
+  const pauseWarning = (Name: string) => {
+    const spec = {
+      Name,
+      Labels: { 'ruche.backup.schedule': '@daily' },
+      TaskTemplate: { ContainerSpec: { Image: 'app:1', Mounts } },
+    };
+    return serviceWarnings(spec, canHaveSnapshots(world.view, spec)).find((text) => text.includes('pauses the tasks'));
+  };
+  expect(pauseWarning('app')).toContain('ruche.volume.snapshots');
+  const changes = [...world.view.list('node')].map((node) => {
+    const Internal = { ...node.Description?.Internal, PoolUnsupported: true } as const;
+    return { kind: 'put', table: 'node', object: { ...node, Description: { ...node.Description, Internal } } } as const;
+  });
+  world.apply([{ preconditions: [], changes }]);
+  expect(pauseWarning('app')).toMatch(/to avoid that, add ruche.backup.command/);
 });
