@@ -1,4 +1,5 @@
 import { type CodeOf, defineErrors, formatMs } from '../base/index.ts';
+import { advise } from '../model/index.ts';
 
 export const agentError = defineErrors({
   'mount-target-relative': {
@@ -35,7 +36,7 @@ export const agentError = defineErrors({
     kind: 'unavailable',
     retryable: true,
     message: ({ container, directory }: { container: string; directory: string }) =>
-      `the container ${container} on this node is a database server with the same files in ${directory}, and two servers would corrupt them: stop that container and remove it`,
+      advise`the container ${container} on this node is a database server with the same files in ${directory}, and two servers would corrupt them; run on that node: ${{ Kind: 'remove-engine-container', Container: container }}`,
   },
   'volume-not-of-stack': {
     kind: 'invalid',

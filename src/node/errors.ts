@@ -1,5 +1,5 @@
 import { type CodeOf, defineErrors } from '../base/index.ts';
-import { COMMAND, quoteCommand } from '../model/index.ts';
+import { advise, COMMAND, quoteCommand } from '../model/index.ts';
 
 export const nodeError = defineErrors({
   'api-starting': { kind: 'unavailable', retryable: true, message: () => 'its daemon is still starting' },
@@ -88,7 +88,7 @@ export const nodeError = defineErrors({
   'engine-network-taken': {
     kind: 'conflict',
     message: ({ name }: { name: string }) =>
-      `this node's Docker Engine has its own network ${name}, as from a Compose project of the same name: stop its containers, remove that network from the engine, and deploy again`,
+      advise`this node's Docker Engine has its own network ${name}, as from a Compose project of the same name; stop its containers, and run on that engine's socket: ${{ Kind: 'remove-engine-network', Name: name }}`,
   },
   'network-command-failed': {
     kind: 'unavailable',

@@ -25,7 +25,7 @@ test.each([
   ['a parent path', '/srv/data', { Mounts: [{ Source: '/srv', Destination: '/var/lib/postgresql', RW: true }] }],
   ['the volume, which starts again with the engine', 'data', stopped('always')],
 ])('a database waits for another server on %s', (_what, source, other) => {
-  expect(start(source, other)).toThrow('the container old-db-1');
+  expect(start(source, other)).toThrow(/the container old-db-1 .*: docker stop old-db-1 && docker rm old-db-1$/);
 });
 
 test.each([

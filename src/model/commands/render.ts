@@ -75,6 +75,8 @@ const commands: { readonly [Kind in Remedy['Kind']]: (remedy: Remedy & { Kind: K
   'read-space-log': () => 'journalctl -u ruche --grep "free space"',
   'kill-container': ({ Container }) => line('docker kill', Container),
   'unpause-container': ({ Container }) => line('docker unpause', Container),
+  'remove-engine-container': ({ Container }) => `${line('docker stop', Container)} && ${line('docker rm', Container)}`,
+  'remove-engine-network': ({ Name }) => line('docker network rm', Name),
 
   'trust-author': ({ User }) => line('ruche deploy --trust', User),
   'grant-privileges': ({ User, Stack, PreviewsOnly, Allow }) =>

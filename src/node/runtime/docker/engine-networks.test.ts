@@ -43,5 +43,8 @@ test("explains what to do if the engine has its own network with a cluster netwo
     path === '/networks' ? [] : { Id: 'compose', Name: 'shop_default' };
   const networks = new EngineNetworks({ connection: { call }, driver: 'ruche', log: {} as Log });
   const requested = { Network: 'id' as NetworkId, Name: 'shop_default', Subnets: ['10.0.0.0/24'] };
-  await expect(networks.ensure(requested)).rejects.toThrow('remove that network from the engine');
+  await expect(networks.ensure(requested)).rejects.toMatchObject({
+    message: expect.stringContaining('docker network rm shop_default'),
+    remedies: [{ Kind: 'remove-engine-network', Name: 'shop_default' }],
+  });
 });
