@@ -98,7 +98,7 @@ async function executeIn(
     WorkingDir: flags.workdir,
     Env: env.map((entry) => (process.env[entry] === undefined ? entry : `${entry}=${process.env[entry]}`)),
   };
-  const { Id, socket } = await onceUnpaused(container, async () => {
+  const { Id, socket } = await onceUnpaused(daemon, container, async () => {
     const { Id } = await fetchApi<{ Id: string }>(daemon, `/containers/${container}/exec`, { body });
     return { Id, socket: await upgradeApi(daemon, `/exec/${Id}/start`, terminal) };
   });

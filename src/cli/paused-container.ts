@@ -1,30 +1,35 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { RucheError } from '../base/index.ts';
+import { type DaemonAddress, fetchApi } from '../client/index.ts';
 import { commandOf } from '../model/index.ts';
 import { printNote } from './output.ts';
 
-/** Each attempt is a request to the container's node, and an entry in the audit log. */
-const RETRY_MS = 1_000;
+const POLL_MS = 500;
 
-/** Repeats `start` for as long as the engine refuses it because the container is paused, as it is during a backup of its files. */
-export async function onceUnpaused<T>(container: string, start: () => Promise<T>): Promise<T> {
-  for (let attempt = 0; ; attempt++) {
+/**
+ * Runs `start`. If the engine refuses it with a conflict, this waits while the container is paused, as it is during a backup of its
+ * files, and then repeats it. The pause may have ended just after the refusal, so a container that is not paused gets one more attempt too.
+ */
+export async function onceUnpaused<T>(daemon: DaemonAddress, container: string, start: () => Promise<T>): Promise<T> {
+  for (let mayRepeat = true; ; mayRepeat = await waitWhilePaused(daemon, container)) {
     try {
       return await start();
     } catch (error) {
-      if (!isPauseConflict(error)) throw error;
+      const isConflict = error instanceof RucheError && error.params.status === 409;
+      if (!isConflict || !mayRepeat) throw error;
     }
-    if (attempt === 0) {
-      const unpause = commandOf({ Kind: 'unpause-container', Container: container });
-      printNote(
-        `Waiting for ${container}, which is paused, as during a backup. If a user has paused it, run: ${unpause}`,
-      );
-    }
-    await sleep(RETRY_MS);
   }
 }
 
-/** The Engine API has no error codes, and its status 409 also stands for a container that has stopped. */
-function isPauseConflict(error: unknown): boolean {
-  return error instanceof RucheError && error.params.status === 409 && / is paused\b/.test(error.message);
+/** Returns whether the container was paused. */
+async function waitWhilePaused(daemon: DaemonAddress, container: string): Promise<boolean> {
+  const isPaused = async () => {
+    const { State } = await fetchApi<{ State: { Paused: boolean } }>(daemon, `/containers/${container}/json`);
+    return State.Paused;
+  };
+  if (!(await isPaused())) return false;
+  const unpause = commandOf({ Kind: 'unpause-container', Container: container });
+  printNote(`Waiting for ${container}, which is paused, as during a backup. If a user has paused it, run: ${unpause}`);
+  while (await isPaused()) await sleep(POLL_MS);
+  return true;
 }
