@@ -30,6 +30,32 @@ test.each([
   await expect(start(major, HOME, data)).rejects.toThrow(`PostgreSQL ${major} would start empty`);
 });
 
+/** Starts PostgreSQL 18 in a service whose labels still describe version 15, as after its tag has moved. */
+function startWithoutPlan(volumes: Record<string, string>, filled: string) {
+  const image = { Env: ['PG_MAJOR=18', `PGDATA=${HOME}/18/docker`], Cmd: ['postgres'], volumes: [HOME] };
+  const Labels = { 'ruche.database.server': 'PostgreSQL 15', 'ruche.database.directory': OLD_PATH };
+  const Mounts = Object.entries(volumes).map(([Source, Target]) => ({ Type: 'volume', Source, Target }) as const);
+  const data = [{ path: '.', server: { name: 'PostgreSQL', version: '15' } }] as const;
+  return refuseOverlookedData(
+    { Labels, TaskTemplate: { ContainerSpec: { Mounts } } },
+    image,
+    async ({ volume }) => (volume.Name === filled ? data : []),
+    new AbortController().signal,
+  );
+}
+
+test('PostgreSQL does not start empty outside the volume of its earlier image', async () => {
+  await expect(startWithoutPlan({ old: OLD_PATH }, 'old')).rejects.toThrow(`${OLD_PATH} has the data of PostgreSQL 15`);
+});
+
+test('PostgreSQL starts empty in a volume that was added for it', async () => {
+  await expect(startWithoutPlan({ old: OLD_PATH, fresh: HOME }, 'old')).resolves.toBeUndefined();
+});
+
+test('a copy of a database in an unrelated volume does not count', async () => {
+  await expect(startWithoutPlan({ old: OLD_PATH, copies: '/copies' }, 'copies')).resolves.toBeUndefined();
+});
+
 test.each([
   ['auto', true],
   ['self-upgrading', false],

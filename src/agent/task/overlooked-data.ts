@@ -2,10 +2,12 @@
  * Keeps PostgreSQL from starting empty beside its data. See docs/design/databases.md.
  *
  * The entrypoints of the official images initialize a missing data directory, and the task is then healthy. A plan
- * cannot prevent all such starts, because a restore, an import and the docker CLI change the data or the image too.
+ * cannot prevent all such starts, because a restore, an import, a watched tag and the docker CLI change the data or the
+ * image too.
  */
 import {
   type DatabaseServer,
+  databaseMountOf,
   databaseOf,
   dataNameOf,
   findDataDirectory,
@@ -30,7 +32,8 @@ export function mayOverlookData({ Labels = {} }: ServiceSpec): boolean {
 
 /**
  * @param spec A spec whose templates are expanded. Its labels may describe an earlier image.
- * @throws {RucheError} If the data directory has no database, and another directory of the mounts above it has one.
+ * @throws {RucheError} If the data directory has no database, and another directory of the mounts above it has one, or
+ *   the mount of the earlier image does.
  */
 export async function refuseOverlookedData(
   spec: ServiceSpec,
@@ -45,13 +48,23 @@ export async function refuseOverlookedData(
   const own = mountAbove([...mounts, ...image.volumes.map((Target) => ({ Target }))], directory);
   const stored = mounts.filter(({ Type, Source }) => Type !== 'tmpfs' && Boolean(Source));
 
+  const searches = stored
+    .filter((each) => isWithinPath(directory, targetOf(each)))
+    .map((mount) => ({ mount, directory }));
+  const [former, formerDirectory] = [databaseMountOf(spec), databaseOf(spec)?.directory];
+  // A spec that names a volume for the data directory has chosen it, even if it also mounts the former one.
+  const isChosen = stored.some((mount) => mount === own);
+  const isLeft = stored.some((mount) => mount === former) && !searches.some(({ mount }) => mount === former);
+  if (former !== undefined && formerDirectory !== undefined && isLeft && !isChosen)
+    searches.push({ mount: former, directory: formerDirectory });
+
   const found: Array<{ readonly path: string; readonly writer: DatabaseServer }> = [];
-  for (const mount of stored.filter((each) => isWithinPath(directory, targetOf(each)))) {
+  for (const { mount, directory: expected } of searches) {
     const target = targetOf(mount);
     const search = {
       volume: { Name: dataNameOf(mount), Labels: {} },
       subpath: mount.VolumeOptions?.Subpath ?? '',
-      paths: [`.${normalPath(directory.slice(target.length))}`],
+      paths: [`.${normalPath(expected.slice(target.length))}`],
     };
     for (const each of await findDatabases(search, signal)) {
       const path = normalPath(`${target}/${each.path}`);

@@ -7,6 +7,7 @@
  */
 
 export { markClaims } from './claims.ts';
+export { earlierDatabaseLabels } from './manual-update.ts';
 export {
   acceptSwarmNetwork,
   checkSubnetsAndVxlanIdsFree,

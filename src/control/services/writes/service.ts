@@ -60,9 +60,11 @@ import { rollBackSpec, specToRestore, updateSpec } from '../update/index.ts';
 import { markClaims } from './claims.ts';
 import { canHaveSnapshots, driverWarnings } from './driver-warnings.ts';
 import {
+  keepDatabase,
   keepProtection,
   keptProtectionWarnings,
   refuseDatabaseOverlap,
+  refuseReplacedDirectory,
   shareWithAddedReplicas,
 } from './manual-update.ts';
 import { findNetworkExact } from './network.ts';
@@ -205,7 +207,9 @@ export function serviceUpdate(view: View, service: Service, request: ServiceRequ
 
 /** Returns the spec that an update without a plan gets, so that it loses neither the data nor its protection. */
 function keepData(view: View, service: Service, requested: ServiceSpec): ServiceSpec {
-  const kept = keepProtection(keepImplicitVolumes(view, requested, service.Spec), service.Spec);
+  refuseReplacedDirectory(service.Spec, requested);
+  const withVolumes = keepImplicitVolumes(view, requested, service.Spec);
+  const kept = keepProtection(keepDatabase(withVolumes, service.Spec), service.Spec);
   if (kept !== requested) checkDataLabels(kept);
   refuseDatabaseOverlap(service.Spec, kept);
   return shareWithAddedReplicas(view, service, kept);

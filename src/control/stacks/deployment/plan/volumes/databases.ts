@@ -23,6 +23,7 @@ import {
   type ServiceSpec,
 } from '../../../../../model/index.ts';
 import { type Finding, finding, refusal } from '../../../../runtime/write-context.ts';
+import { earlierDatabaseLabels } from '../../../../services/writes/index.ts';
 import { locateReplica, mountsOf } from '../../../../volumes/records/index.ts';
 import { nameOfSpec, servicesOfStack } from '../../revisions/lookup.ts';
 import { type ProposedRevision, withFindings } from '../proposed-revision.ts';
@@ -41,7 +42,8 @@ export function withDatabaseDirectories(proposed: ProposedRevision, images: Imag
     const { Spec } = service;
     const name = nameOfSpec(Spec);
     const image = images?.get(name);
-    const labels = image === undefined ? earlierLabels(Spec, liveServices.get(name)?.Spec) : databaseLabels(image);
+    const labels =
+      image === undefined ? earlierDatabaseLabels(Spec, liveServices.get(name)?.Spec) : databaseLabels(image);
     if (labels === undefined || !hasFeatureLevel(view, LEVEL_0_7)) return service;
     return { ...service, Spec: { ...Spec, Labels: { ...Spec.Labels, ...labels } } };
   });
@@ -71,16 +73,6 @@ export function databaseLabels(image: ImagePaths): Labels | undefined {
     [DATABASE_SERVER_LABEL]: formatServer({ name, version }),
     ...(!hasHealthCheck && { [DATABASE_CHECK_LABEL]: 'true' }),
   };
-}
-
-/** An image that cannot be read now is probably still that of a database. Another image may have any version, though. */
-function earlierLabels(spec: ServiceSpec, live: ServiceSpec | undefined): Labels | undefined {
-  if (live?.Labels?.[DATABASE_DIRECTORY_LABEL] === undefined) return undefined;
-  const recorded = [DATABASE_DIRECTORY_LABEL, DATABASE_SERVER_LABEL, DATABASE_CHECK_LABEL];
-  const labels = Object.fromEntries(Object.entries(live.Labels).filter(([label]) => recorded.includes(label)));
-  const { name } = databaseOf(live) ?? {};
-  const isSameImage = imageReferenceOf(spec) === imageReferenceOf(live);
-  return isSameImage || name === undefined ? labels : { ...labels, [DATABASE_SERVER_LABEL]: name };
 }
 
 /** Matches the name of a variable with which MariaDB or MySQL gets a root password that its container does not know. */
