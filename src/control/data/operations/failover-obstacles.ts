@@ -246,10 +246,11 @@ export function findMissingData(view: View, group: FailoverGroup, standby: Node)
   return undefined;
 }
 
-/** Reports whether a job has yet to create a volume, which therefore has no data to lack. */
-function awaitsFirstRun(view: View, group: FailoverGroup, job: Service, { Source = '', ReadOnly }: Mount): boolean {
-  const isClaimed = [...view.find('volumeRecord', 'service', job.ID)].some(({ Name }) => Name === Source);
-  return isJob(job.Spec) && !ReadOnly && !isClaimed && findVolumeRecord(view, group.nodeId, Source) === undefined;
+/** Reports whether a job or a service without tasks has yet to create a volume, which therefore has no data to lack. */
+function awaitsFirstRun(view: View, group: FailoverGroup, service: Service, { Source = '', ReadOnly }: Mount): boolean {
+  const isClaimed = [...view.find('volumeRecord', 'service', service.ID)].some(({ Name }) => Name === Source);
+  const isIdle = isJob(service.Spec) || [...view.tasksOfService(service.ID)].length === 0;
+  return isIdle && !ReadOnly && !isClaimed && findVolumeRecord(view, group.nodeId, Source) === undefined;
 }
 
 /**

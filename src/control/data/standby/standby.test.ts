@@ -431,6 +431,33 @@ test('a scheduled job that has yet to create its volume prevents neither a failo
   expect(operations()).toHaveLength(1);
 });
 
+const idleSpec = (name: string): ServiceSpec => ({
+  ...specOf('tool', { ...LEASED, 'ruche.placement.with': 'db' }, [volume(name)]),
+  Mode: { Replicated: { Replicas: 0 } },
+});
+
+test('a service without replicas that has yet to create its volume does not prevent a failover', () => {
+  const { world, primary, operations, work } = startProtected();
+  world.createService(idleSpec('out'));
+  work(5);
+  world.setState(primary, 'down');
+  work(40);
+  expect(operations()).toHaveLength(1);
+});
+
+test('a service that returns without a task claims its volume, which then joins the group', () => {
+  const { world, work } = startProtected();
+  const { ID } = world.createService({ ...idleSpec('out'), Mode: { Replicated: { Replicas: 1 } } });
+  work(5);
+  world.removeService(ID);
+  work(15);
+  const record = () => [...world.view.list('volumeRecord')].find(({ Name }) => Name === 'out');
+  expect(record()?.Claims).toEqual([]);
+  const returned = world.createService(idleSpec('out'));
+  work(5);
+  expect(record()).toMatchObject({ Claims: [{ ServiceID: returned.ID, Slot: 1 }], Standby: expect.anything() });
+});
+
 test('never fails over from a node that has lost only its daemon', () => {
   const { world, primary, record, operations } = startProtected();
   world.setState(primary, 'down', { By: primary, LostCount: 1, HasLostDaemon: true });

@@ -3,9 +3,19 @@
  * record once its service gets `ruche.volume.affinity=require`.
  */
 
-import { expectedVolumeOf, type Service, type Task, volumeAffinityOf } from '../../../model/index.ts';
-import { replaceTask, type SlotKey } from '../../replicas/tasks/index.ts';
+import {
+  expectedVolumeOf,
+  hasBackupSchedule,
+  hasStandby,
+  type Service,
+  STACK_LABEL,
+  type Task,
+  volumeAffinityOf,
+} from '../../../model/index.ts';
+import { slotsOf } from '../../replicas/state/index.ts';
+import { isGlobal, replaceTask, type SlotKey, slotKey } from '../../replicas/tasks/index.ts';
 import { isRejectedOn, mountsOfTask, namedAfter } from './mounts.ts';
+import { locateReplica } from './placement.ts';
 import { findVolumeRecord, placeOf, type RecordWrites, recordsOfSlot } from './records.ts';
 
 /**
@@ -39,4 +49,23 @@ export function adoptSlot(writes: RecordWrites, service: Service, key: SlotKey, 
   const Volumes = [...expectedVolumes, ...records.map((record) => ({ ...expectedVolumeOf(record), IsRequired }))];
   writes.add(replaceTask(last, { ...last, Internal: { ...last.Internal, Volumes } }));
   return true;
+}
+
+/**
+ * Lets a protected service that starts no task claim the unused volumes that its first task would get. A restored stack
+ * has such services, because a job that has completed does not run again. Without a claim, the data would get no
+ * backups and no standby, and that would prevent the failover of the whole group.
+ */
+export function adoptWithoutTask(writes: RecordWrites, service: Service): void {
+  const { view } = writes;
+  const { ID, Spec, Internal } = service;
+  const isProtected = hasStandby(Spec) || hasBackupSchedule(Spec);
+  if (!isProtected || isGlobal(service) || Internal.Run !== undefined || slotsOf(view, service).desired > 0) return;
+  if ([...view.tasksOfService(ID)].length > 0 || [...view.find('volumeRecord', 'service', ID)].length > 0) return;
+  const data = locateReplica(view, service, 1);
+  if (data.kind !== 'node') return;
+  const unused = data.records.filter(
+    ({ Claims, Stack }) => Claims.length === 0 && Stack === Spec.Labels?.[STACK_LABEL],
+  );
+  writes.settle(slotKey(ID, { kind: 'slot', slot: 1 }), unused);
 }

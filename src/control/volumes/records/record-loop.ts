@@ -5,6 +5,7 @@ import type { Loop, LoopContext } from '../../runtime/loop.ts';
 import { StagedView } from '../../runtime/staged-view.ts';
 import { eachInSteps, type Steps } from '../../runtime/steps.ts';
 import { type Decision, earliest, settled, Worklist } from '../../runtime/worklist.ts';
+import { adoptWithoutTask } from './adoption.ts';
 import { confirmFirstUse, hasDataForAllReplicas, updateRecordClaims, updateSlotClaims } from './claims.ts';
 import { hasRun } from './locate.ts';
 import { RecordWrites, slotOfClaim } from './records.ts';
@@ -79,7 +80,11 @@ class RecordLoop implements Loop {
       return complete.get(service) === true;
     };
 
-    this.#services.decide(context, out, (id) => this.#markSlotsOf(view, id));
+    this.#services.decide(context, out, (id) => {
+      const service = view.get('service', id);
+      const adoption = service && write((writes) => adoptWithoutTask(writes, service));
+      return { ...this.#markSlotsOf(view, id), ...adoption };
+    });
     this.#slots.decide(context, out, (key) => write((writes) => updateSlotClaims(writes, key)));
     this.#scaled.decide(context, out, (id) => this.#markAll(staged.find('volumeRecord', 'service', id)));
     this.#removedNodes.decide(context, out, (id) => this.#markAll(view.find('volumeRecord', 'node', id)));
