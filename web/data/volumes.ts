@@ -1,6 +1,6 @@
 import { usersOf } from '../../src/contract/wording/volumes.ts';
 import { isHostPath } from '../../src/model/wording/index.ts';
-import { replacedCopyOf } from '../../src/model/wording/replaced-copy.ts';
+import { chooseUndoCopies, replacedCopiesOf } from '../../src/model/wording/replaced-copy.ts';
 import { refresh, useApi, v1 } from './api.ts';
 import type { BackupSnapshot, VolumeOperationInfo, VolumeRecordInfo } from './types.ts';
 
@@ -102,14 +102,15 @@ export function replacedStatesOf(records: readonly VolumeRecordInfo[], all: read
   const entries = records.flatMap(({ ID, Stack, Branches = [] }) =>
     Branches.flatMap((branch) => {
       const { At } = branch;
-      const copy = replacedCopyOf(
+      const copies = replacedCopiesOf(
         branch,
         all.filter(({ VolumeIDs }) => VolumeIDs?.includes(ID)),
       );
-      return copy === undefined ? [] : { key: `${Stack} ${copy.NodeID} ${At}`, At, ID, copy };
+      return copies.map((copy) => ({ key: `${Stack} ${copy.NodeID} ${At}`, At, ID, copy }));
     }),
   );
-  const states = [...Map.groupBy(entries, ({ key }) => key)].flatMap(([id, [first, ...others]]): Instant | [] => {
+  const states = [...Map.groupBy(entries, ({ key }) => key)].flatMap(([id, ofRestore]): Instant | [] => {
+    const [first, ...others] = chooseUndoCopies(ofRestore);
     if (first === undefined) return [];
     const volumeIds = new Set([first, ...others].map(({ ID }) => ID));
     return { id, snapshots: [first.copy, ...others.map(({ copy }) => copy)], volumeIds, replacedAt: first.At };
