@@ -5,8 +5,15 @@ import { operationJob } from '../../../../../test/support/control/operation-job.
 import { SiteWorld } from '../../../../../test/support/control/site-world.ts';
 import { job, Labels, service } from '../../../../../test/support/control/stack-world.ts';
 import { trashedCopy } from '../../../../../test/support/trashed-copy.ts';
-import { httpRoutes, MAX_OPERATION_VOLUMES, type ServiceSpec, type TaskId } from '../../../../model/index.ts';
+import {
+  DEFAULT_RETENTION,
+  httpRoutes,
+  MAX_OPERATION_VOLUMES,
+  type ServiceSpec,
+  type TaskId,
+} from '../../../../model/index.ts';
 import { errorProblems } from '../../../../status/outages.ts';
+import { backupStateOf, repositoryUpdate } from '../../../data/backups/index.ts';
 import { planDataRollback, snapshotHoldJob } from '../../../data/operations/index.ts';
 import type { LeaderJob } from '../../../runtime/leader-job.ts';
 import { putIfUnchanged } from '../../../runtime/writes.ts';
@@ -318,6 +325,47 @@ test('rollback --data undoes a migration, and no task of the release runs with t
   expect(world.restored).toEqual(['[db:1,web:1]']);
   expect([...seen].filter((images) => images !== 'db:1')).toEqual(['', 'db:1,web:1']);
 });
+
+test('rollback --data waits for an unchanged service that the release has broken', () => {
+  const worker = service('worker', 'worker:1', { after: { db: 'healthy' } });
+  const world = new DataWorld([db('db:1'), worker]);
+  world.deploy([db('db:2'), worker]);
+  world.agents.setBehavior('worker:1', { exitsAfterMs: 1_000, exitCode: 1 });
+  for (const task of world.running(world.named('worker').ID)) world.agents.exit(task, 1);
+  world.run(20);
+  world.startDataRollback();
+  const { State, Notes } = world.finish(() => {
+    if (world.restored.length > 0) world.agents.setBehavior('worker:1', {});
+  });
+  expect(State).toBe('succeeded');
+  expect(Notes?.join()).not.toContain('is not ready');
+  expect(world.startedImages).toEqual(['db:1', 'worker:1']);
+});
+
+test.each(['before', 'after'])(
+  'rollback --data replaces only a backup of the discarded data: %s the release',
+  (moment) => {
+    const Labels = { 'ruche.volume.snapshots': '1h', 'ruche.backup.schedule': '@yearly' };
+    const world = new DataWorld([db('db:1', { Labels })]);
+    const repository = { Spec: { Location: '/backups', Retention: DEFAULT_RETENTION }, Credentials: { Password: 'x' } };
+    world.apply([repositoryUpdate(world.view, repository, world.clock.now())]);
+    const backUp = () => {
+      const LastBackup = { Location: '/backups', Kind: 'files', At: world.clock.now() } as const;
+      for (const record of [...world.view.list('volumeRecord')])
+        world.apply([putIfUnchanged('volumeRecord', { ...record, LastBackup })]);
+      world.run(2);
+    };
+    backUp();
+    expect(world.deploy([db('db:2', { Labels })]).State).toBe('succeeded');
+    if (moment === 'after') backUp();
+    world.startDataRollback();
+    expect(world.finish().State).toBe('succeeded');
+    world.run(30);
+    world.attempt(operationJob, {});
+    expect(listOperations(world.view)).toMatchObject([{ Status: { Phase: 'complete' } }]);
+    expect(backupStateOf(world.view, world.named('db').ID)?.pendingRequest !== undefined).toBe(moment === 'after');
+  },
+);
 
 test('rollback --data skips the data that a failed release has left for its fix', () => {
   const world = new DataWorld();

@@ -94,8 +94,10 @@ function toleratedFault(state: RolloutState, entry: ServiceProgress, live: Servi
   if (readiness.state === 'settled') return undefined;
   // An operation answers for each service that it writes.
   if (stack.Operation !== undefined && entry.Action !== 'none') return undefined;
-  if (entry.Action === 'restart' && !hasFailed && mayRecover(state, entry)) return undefined;
-  const { Services, Rollback } = stack.Deployment;
+  const { Services, Rollback, Data } = stack.Deployment;
+  // A restore of the data restarts unchanged services too, and it may be just what they needed.
+  const isRestarted = entry.Action === 'restart' || Data?.Services.includes(entry.Name);
+  if (isRestarted && !hasFailed && mayRecover(state, entry)) return undefined;
   const undone = Rollback && Services.find(({ Name }) => Name === entry.Name);
   return (
     unrelatedFault(view, live, entry, now) ??
