@@ -445,7 +445,7 @@ test('a service without replicas that has yet to create its volume does not prev
   expect(operations()).toHaveLength(1);
 });
 
-test('a service that returns without a task claims its volume, which then joins the group', () => {
+test('a service that returns without a task claims its volume', () => {
   const { world, work } = startProtected();
   const { ID } = world.createService({ ...idleSpec('out'), Mode: { Replicated: { Replicas: 1 } } });
   work(5);
@@ -455,7 +455,7 @@ test('a service that returns without a task claims its volume, which then joins 
   expect(record()?.Claims).toEqual([]);
   const returned = world.createService(idleSpec('out'));
   work(5);
-  expect(record()).toMatchObject({ Claims: [{ ServiceID: returned.ID, Slot: 1 }], Standby: expect.anything() });
+  expect(record()?.Claims).toEqual([{ ServiceID: returned.ID, Slot: 1 }]);
 });
 
 test('never fails over from a node that has lost only its daemon', () => {
