@@ -248,6 +248,15 @@ describe('the status after a drill', () => {
     expect(status?.Notes).toContainEqual(expect.stringContaining('has replaced since'));
   });
 
+  test('has no failure because of a service without replicas that has never had data', () => {
+    const { status } = drill((world) => {
+      const tool = { volumes: ['files:/files'], deploy: { replicas: 0 } };
+      world.up({ db, tool }, { top: { 'x-ruche': { backup: '@daily', snapshots: 'off' } } });
+      return withBackup('files')(world);
+    });
+    expect(status).toMatchObject({ State: 'preparing' });
+  });
+
   test('has a failure until the backups are turned off', () => {
     const { world, problems } = drill({ kind: 'failed', error: new Error('wrong password'), failures: 3 });
     world.run(5);

@@ -5,6 +5,7 @@ import {
   type BackupSnapshot,
   backupRecordId,
   type CloneStage,
+  desiredReplicas,
   END_OF_TIME,
   hasBackupSchedule,
   hasFilesBeforeUpgrade,
@@ -44,7 +45,8 @@ export function planDrill(view: View, names: CloneNames, repository: readonly Ba
   );
   const backups = new Map(all.map((service) => [service.Spec, newestBackupOf(view, service.Spec, ofStack)]));
   const isTried = ({ Spec }: RevisionService) =>
-    Boolean(backups.get(Spec)?.length) || hasBackupSchedule(Spec) || checkOf(Spec) !== undefined;
+    Boolean(backups.get(Spec)?.length) ||
+    ((hasBackupSchedule(Spec) || checkOf(Spec) !== undefined) && !awaitsFirstTask(view, Spec));
   const roots = new Set(all.filter(isTried).map(nameOfService));
   const services = withDependencies(all, roots, (service) => runsToEnd(view, service));
 
@@ -97,6 +99,13 @@ export function planDrill(view: View, names: CloneNames, repository: readonly Ba
         : []),
     ],
   };
+}
+
+/** Reports whether a service without replicas has never had data, so that no backup can lack it. */
+function awaitsFirstTask(view: View, spec: ServiceSpec): boolean {
+  if (spec.Mode?.Replicated === undefined || desiredReplicas(spec) > 0) return false;
+  const id = view.byName('service', spec.Name ?? '')[0]?.ID;
+  return id === undefined || [...view.find('volumeRecord', 'service', id)].length === 0;
 }
 
 function describeReplaced(view: View, snapshots: readonly BackupSnapshot[]): string[] {
