@@ -55,13 +55,15 @@ export function adoptSlot(writes: RecordWrites, service: Service, key: SlotKey, 
  * Lets a protected service that starts no task claim the unused volumes that its first task would get. A restored stack
  * has such services, because a job that has completed does not run again. Without a claim, the data would get no
  * backups and no standby, and that would prevent the failover of the whole group.
+ *
+ * @param service It must have no task.
  */
 export function adoptWithoutTask(writes: RecordWrites, service: Service): void {
   const { view } = writes;
   const { ID, Spec, Internal } = service;
   const isProtected = hasStandby(Spec) || hasBackupSchedule(Spec);
   if (!isProtected || isGlobal(service) || Internal.Run !== undefined || slotsOf(view, service).desired > 0) return;
-  if ([...view.tasksOfService(ID)].length > 0 || [...view.find('volumeRecord', 'service', ID)].length > 0) return;
+  if ([...view.find('volumeRecord', 'service', ID)].length > 0) return;
   const data = locateReplica(view, service, 1);
   if (data.kind !== 'node') return;
   const unused = data.records.filter(

@@ -81,9 +81,9 @@ class RecordLoop implements Loop {
     };
 
     this.#services.decide(context, out, (id) => {
-      const service = view.get('service', id);
-      const adoption = service && write((writes) => adoptWithoutTask(writes, service));
-      return { ...this.#markSlotsOf(view, id), ...adoption };
+      const marked = this.#markSlotsOf(view, id);
+      const idle = marked.scanned === 0 ? view.get('service', id) : undefined;
+      return idle === undefined ? marked : write((writes) => adoptWithoutTask(writes, idle));
     });
     this.#slots.decide(context, out, (key) => write((writes) => updateSlotClaims(writes, key)));
     this.#scaled.decide(context, out, (id) => this.#markAll(staged.find('volumeRecord', 'service', id)));
