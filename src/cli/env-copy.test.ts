@@ -24,6 +24,6 @@ test('refuses a name without a stored value', () => {
   expect(() => copyOfVariables('shop', source, ['constructor'], [])).toThrow('no stored variable constructor');
 });
 
-test('asks for the rotated secrets also of a stack without variables', () => {
-  expect(copyOfVariables('shop', NOTHING_DEPLOYED, [], [])).toMatchObject({ Variables: [], RotatedSecretsOf: 'shop' });
+test('asks for no secrets, because a staging copy must not get the keys of production', () => {
+  expect(copyOfVariables('shop', NOTHING_DEPLOYED, [], [])).toEqual({ Variables: [], KeepExisting: true });
 });

@@ -6,8 +6,8 @@ import { cliError } from './errors.ts';
 type Update = RequestOf<'POST /stacks/{name}/variables'>;
 
 /**
- * Returns the request that copies the stored variables of the stack `source`. Without `names`, it has all of them and the rotated
- * secrets, and it replaces no value, because the data of the other stack may already depend on that password.
+ * Returns the request that copies the stored variables of the stack `source`. Without `names`, it has all of them,
+ * and it replaces no value, because the data of the other stack may already depend on that password.
  *
  * The caller becomes the author of the copies, and an author's values can choose what a deployment reads from their machine. The value
  * of another operator therefore needs the same trust as in a deployment.
@@ -34,6 +34,5 @@ export function copyOfVariables(
     const Template = templates.get(Name);
     return Template === undefined ? { Name, Value } : { Name, Value, Template };
   });
-  if (names.length > 0) return { Variables, KeepExisting: false };
-  return { Variables, KeepExisting: true, RotatedSecretsOf: source };
+  return { Variables, KeepExisting: names.length === 0 };
 }

@@ -18,6 +18,8 @@ import { prompt } from './prompt.ts';
 type EnvFlags = RedeployFlags & StackFlag & { readonly deploy?: true };
 type Update = RequestOf<'POST /stacks/{name}/variables'>;
 
+type CopyFlags = EnvFlags & { readonly trust?: string[]; readonly rotatedSecrets?: true };
+
 export function registerEnv(program: Command): void {
   const env = program.command('env').description("Keep the variables of a stack's Compose files in the cluster");
   const subcommand = (name: string) =>
@@ -94,16 +96,26 @@ export function registerEnv(program: Command): void {
     });
 
   subcommand('copy')
-    .description('Copy the stored variables of another stack. A new stack also gets its rotated secrets')
+    .description('Copy the stored variables of another stack')
     .argument('<source>', 'Name of the other stack')
     .argument('[name...]', 'Variables to copy and to replace (default: all that this stack does not have)')
     .option('--trust <user>', 'Also copy the values that this user has set (repeatable)', collect)
-    .action(async (source: string, names: readonly string[], flags: EnvFlags & { readonly trust?: string[] }) => {
+    .option(
+      '--rotated-secrets',
+      'Also copy its rotated secrets, for a rename. This stack must never have been deployed',
+    )
+    .action(async (source: string, names: readonly string[], flags: CopyFlags) => {
       const stack = await stackOf(flags);
       if (stack === source)
         throw cliError('env-copy-refused', { source, reason: 'it is this stack; name another with --stack' });
       const deployed = await fetchApi(await resolveDaemon(flags), v1('GET /stacks/{name}/checkout', { name: source }));
-      await update(stack, copyOfVariables(source, deployed, names, flags.trust ?? []), flags);
+      const variables = copyOfVariables(source, deployed, names, flags.trust ?? []);
+      if (flags.rotatedSecrets) return await update(stack, { ...variables, RotatedSecretsOf: source }, flags);
+      if (variables.Variables.length === 0) {
+        const reason = `it has no stored variables; to store those of a file, use "${COMMAND.envImport}"`;
+        throw cliError('env-copy-refused', { source, reason });
+      }
+      await update(stack, variables, flags);
     });
 }
 
@@ -186,12 +198,10 @@ async function update(name: string, body: Update, flags: EnvFlags): Promise<void
   const result = await fetchApi(daemon, request);
   const { CopiedSecrets = [] } = result;
   const source = body.RotatedSecretsOf;
-  if (source !== undefined && body.Variables.length === 0 && CopiedSecrets.length === 0) {
-    const reason = `it has no stored variables; to store those of a file, use "${COMMAND.envImport}"`;
-    throw cliError('env-copy-refused', { source, reason });
-  }
   if (body.Variables.length > 0 || source === undefined) printPlain(...describeVariableUpdate(name, body, result));
   for (const secret of CopiedSecrets) printPlain(`The secret ${secret} has the rotated content of ${source}.`);
+  if (source !== undefined && CopiedSecrets.length === 0)
+    printPlain(`${source} has no rotated secret that ${name} lacks.`);
   if (!flags.deploy && result.Changed.length > 0)
     printPlain(
       `The change takes effect with the next "${COMMAND.deploy}". To apply it now, run ${quoteCommand({ Kind: 'apply-variables', Stack: name })}.`,

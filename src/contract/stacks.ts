@@ -408,9 +408,7 @@ const variableUpdateSchema = Type.Object(
       flag('With `true`, variables that have a value keep it, even if only the running release has it.'),
     ),
     RotatedSecretsOf: optional(
-      text(
-        'Another stack that you operate. If this one has never been deployed, it gets copies of its rotated secrets.',
-      ),
+      text('Another stack that you operate, whose rotated secrets are copied. This one must never have been deployed.'),
     ),
   },
   { title: 'VariableUpdate', additionalProperties: false },

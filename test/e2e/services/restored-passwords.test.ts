@@ -123,7 +123,7 @@ describe('restored data', { ...requirements, timeout: 400_000 }, () => {
     await query('third', alter('fourth'));
     await writeFile(join(directory, 'pw'), 'fourth');
     await ruche(`secret rotate ${stack}_pw ${directory}/pw`);
-    await ruche(`env copy ${stack} --stack renamed`);
+    await ruche(`env copy ${stack} --stack renamed --rotated-secrets`);
     await ruche(`stack rm ${stack}`);
     await ruche(`volume export ${stack}_data ${directory}/renamed.tar`);
     await ruche(`volume import renamed_data ${directory}/renamed.tar --stack renamed --node node1`);

@@ -3,7 +3,7 @@ import { baseRevision, payloadCreation } from '../../../control/index.ts';
 import { parentStackOf, payloadOf, type Secret, STACK_LABEL } from '../../../model/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
 import { authorizeRollback } from '../../access/stack-rules.ts';
-import { denied } from '../../http/errors.ts';
+import { denied, invalid } from '../../http/errors.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { commit, consistentView } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
@@ -15,8 +15,8 @@ export async function copyRotatedSecrets(
   source: string,
   target: string,
 ): Promise<string[]> {
-  // A preview must not get the secrets of production.
-  if ([source, target].some((stack) => parentStackOf(stack) !== undefined)) return [];
+  if ([source, target].some((stack) => parentStackOf(stack) !== undefined))
+    throw invalid('secrets cannot be copied from or to a preview');
   const view = await consistentView(swarm, signal);
   const copies = missingSecrets(view, source, target);
   const permissions = identity?.permissions;
@@ -24,6 +24,8 @@ export async function copyRotatedSecrets(
     if (permissions?.operates(stack) === false) throw denied(`you are not an operator of stack ${stack}`);
     if (copies.size > 0) authorizeRollback(view, permissions, stack, baseRevision(view, stack)?.content);
   }
+  if (baseRevision(view, target) !== undefined)
+    throw invalid(`stack ${target} has been deployed, so its data may depend on its own secrets; rotate them instead`);
   for (const [Name, secret] of copies)
     await commit(swarm, signal, `the secret ${Name}`, (current, now) => {
       const Labels = { ...secret.Spec.Labels, [STACK_LABEL]: target };
@@ -33,10 +35,9 @@ export async function copyRotatedSecrets(
   return [...copies.keys()];
 }
 
-/** Returns the rotated secrets of the source by their names in the target. The data of a deployed stack may depend on its own. */
+/** Returns the rotated secrets of the source by their names in the target. */
 function missingSecrets(view: View, source: string, target: string): Map<string, Secret> {
   const missing = new Map<string, Secret>();
-  if (baseRevision(view, target) !== undefined) return missing;
   for (const { Kind, ID } of baseRevision(view, source)?.content.Payloads ?? []) {
     const secret = Kind === 'secret' ? view.get('secret', ID) : undefined;
     const { VersionOf, Rotation } = secret?.Internal ?? {};
