@@ -131,7 +131,7 @@ test('applies a CA that is added to or removed from any certificate directory at
   const certificateDirectories = ['ruche', 'docker'].map((name) => join(store.directory, name));
   transport = new HttpTransport({ ...NO_REGISTRIES, certificateDirectories }, DEFAULT_TIMEOUTS);
   for (const directory of certificateDirectories) {
-    await expect(get(`https://localhost:${port}/`)).rejects.toThrow('failed to verify certificate');
+    await expect(get(`https://localhost:${port}/`)).rejects.toThrow(`certs.d/localhost:${port}/ca.crt`);
     await mkdir(join(directory, `localhost:${port}`), { recursive: true });
     await writeFile(join(directory, `localhost:${port}`, 'ca.crt'), tls.cert);
     expect(await get(`https://localhost:${port}/`)).toBe('ok');

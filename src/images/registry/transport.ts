@@ -241,8 +241,19 @@ function redirectRequest(from: HttpRequest, location: string): HttpRequest {
 /** Wraps a network error. The method is spelled as in Go's messages, such as `Get`. */
 export function unreachableRegistry(method: HttpRequest['method'], url: string, cause: unknown): RucheError {
   const verb = method.charAt(0) + method.slice(1).toLowerCase();
-  const reason = describeNetworkError(cause);
+  const reason = isUnknownAuthority(cause) ? describeUnknownAuthority(url) : describeNetworkError(cause);
   return imageError('registry-unreachable', { method: verb, url: redactUrl(url), reason, cause });
+}
+
+function isUnknownAuthority(error: unknown): boolean {
+  const code = error instanceof Error && 'code' in error ? String(error.code) : '';
+  return /SELF_SIGNED|^UNABLE_TO_(GET_ISSUER_CERT|VERIFY_LEAF_SIGNATURE)/.test(code);
+}
+
+/** The message of Node.js recommends an option that users cannot set. */
+function describeUnknownAuthority(url: string): string {
+  const file = `/etc/docker/certs.d/${new URL(url).host}/ca.crt`;
+  return `tls: failed to verify certificate: x509: certificate signed by unknown authority; to trust a private CA, save its certificate on each node as ${file}`;
 }
 
 const REASONS: Readonly<Record<string, (error: NodeJS.ErrnoException) => string>> = {
