@@ -8,6 +8,8 @@ import { printJson, printNote, printPlain, printTable } from '../output.ts';
 import { START_OPTIONS } from './operation.ts';
 import { shortId, UNVERIFIED_NOTE } from './output.ts';
 
+const WAITING_NOTE_MS = 8_000;
+
 export interface SnapshotChoice {
   readonly snapshot?: readonly string[] | undefined;
   /** An RFC 3339 time. */
@@ -42,7 +44,7 @@ export function listLocalSnapshots(daemon: DaemonAddress): Promise<ResponseOf<'G
 /** @param hasLocal Makes an error a warning, because local snapshots must be usable without the repository. */
 async function listBackups(daemon: DaemonAddress, hasLocal: boolean): Promise<readonly BackupSnapshot[]> {
   try {
-    return await fetchApi(daemon, v1('GET /snapshots'), { timeoutMs: 0 });
+    return await withWaitingNote('the backup repository', fetchApi(daemon, v1('GET /snapshots'), { timeoutMs: 0 }));
   } catch (error) {
     if (!hasLocal) throw error;
     printNote(`Warning: only local snapshots are available: ${messageOf(error)}`);
@@ -62,9 +64,15 @@ export async function chooseSnapshots(
   use: 'restore' | 'load' | 'export',
 ): Promise<ResponseOf<'GET /snapshot-choice'>> {
   const query = { ...subject, snapshot, at, use };
-  const choice = await fetchApi(daemon, v1('GET /snapshot-choice', { query }), START_OPTIONS);
+  const request = fetchApi(daemon, v1('GET /snapshot-choice', { query }), START_OPTIONS);
+  const choice = await withWaitingNote('the list of snapshots and backups', request);
   for (const note of choice.Notes) printNote(`Warning: ${note}`);
   return choice;
+}
+
+async function withWaitingNote<T>(subject: string, response: Promise<T>): Promise<T> {
+  const timer = setTimeout(() => printNote(`Waiting for ${subject}.`), WAITING_NOTE_MS);
+  return await response.finally(() => clearTimeout(timer));
 }
 
 function describeLocation(local: BackupSnapshot['Local']): string {

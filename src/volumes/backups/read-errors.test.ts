@@ -9,9 +9,11 @@ import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
+import { setImmediate } from 'node:timers/promises';
 import * as fc from 'fast-check';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { requiresRestic } from '../../../test/support/backups.ts';
+import { ManualClock } from '../../../test/support/base/manual-clock.ts';
 import { createFastRepository } from '../../../test/support/restic-repository.ts';
 import { systemClock } from '../../os/index.ts';
 import { classifyReadErrors } from './read-errors.ts';
@@ -53,14 +55,14 @@ test.each([
 });
 
 /** Creates a repository with one snapshot. */
-async function open() {
+async function open(clock = systemClock()) {
   const root = await mkdtemp(join(tmpdir(), 'ruche-read-errors-'));
   onTestFinished(() => rm(root, { recursive: true }));
   const Location = join(root, 'repository');
   await writeFile(join(root, 'password'), 'x');
   await createFastRepository(Location, join(root, 'password'));
   const directories = { cacheDirectory: join(root, 'cache'), runDirectory: join(root, 'run') };
-  const restic = new Restic({ ...directories, clock: systemClock(), nodeName: () => 'node1' });
+  const restic = new Restic({ ...directories, clock, nodeName: () => 'node1' });
   const access = { Location, Credentials: { Password: 'x' } };
   const origin = { Kind: 'files', Time: '2026-01-01T00:00:00Z', ClusterID: 'c', NodeID: 'n', Hostname: 'h' } as const;
   await restic.store(access, { ...origin, Volume: 'data' }, Readable.from([randomBytes(100_000)]), never);
@@ -95,6 +97,22 @@ describe('with restic', { ...requiresRestic, timeout: 300_000 }, () => {
     );
     expect(await restic.check(access, 'all', never)).toBeUndefined();
     expect(await filesIn('snapshots')).toHaveLength(type === 'data' ? 0 : 1);
+  });
+
+  test('a listing gives up on a storage that hangs, long before its own deadline', async () => {
+    const clock = new ManualClock();
+    const { restic, access } = await open(clock);
+    const server = createServer().listen(0, '127.0.0.1');
+    onTestFinished(() => void server.close().closeAllConnections());
+    await once(server, 'listening');
+    const Location = `rest:http://127.0.0.1:${(server.address() as AddressInfo).port}/`;
+    const listing = restic.list({ ...access, Location }, never);
+    const rejection = expect(listing).rejects.toThrow('has not responded in time');
+    await once(server, 'request');
+    clock.advance(10_000);
+    await setImmediate();
+    clock.advance(60_000);
+    await rejection;
   });
 
   test('an outage stops a repair before it changes a file', async () => {

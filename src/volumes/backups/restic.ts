@@ -4,7 +4,7 @@ import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { connect, createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
-import { assert, type Clock, RucheError, Semaphore, sanitizeLine, withTimeoutSignal } from '../../base/index.ts';
+import { assert, type Clock, RucheError, Semaphore, sanitizeLine, sleep, withTimeoutSignal } from '../../base/index.ts';
 import type { RepositoryAccess } from '../../control/index.ts';
 import {
   type BackupLocation,
@@ -42,6 +42,8 @@ import {
 /** The deadline of short commands. Without one, restic would retry an unreachable server for many minutes. */
 const OPEN_TIMEOUT_MS = 60_000;
 const LIST_TIMEOUT_MS = 5 * 60_000;
+/** A listing that takes longer than this is accompanied by a short command, which shows whether the storage responds at all. */
+const SLOW_LISTING_MS = 10_000;
 /** After SIGINT, restic gets this long to remove its lock. */
 const INTERRUPT_GRACE_MS = 5_000;
 const MAX_OUTPUT_BYTES = 64 * 1024 * 1024;
@@ -171,7 +173,8 @@ export class Restic {
     signal: AbortSignal,
     onUnreadable?: (snapshot: BackupSnapshot) => void,
   ): Promise<BackupSnapshot[]> {
-    const query = <T>(...args: string[]) => this.#query<T>(access, args, signal);
+    using watch = this.#watchStorage(access, signal);
+    const query = <T>(...args: string[]) => this.#query<T>(access, args, watch.signal);
     // Only `find` reports the sizes in all versions. A snapshot that only one of the commands sees is being added or removed.
     const [snapshots, found] = await Promise.all([
       query<ResticSnapshot>('snapshots'),
@@ -356,6 +359,18 @@ export class Restic {
       .map((snapshot) => parseSnapshot(snapshot, 0))
       .filter(({ ClusterID, Problem }) => ClusterID === clusterId && Problem === undefined)
       .sort(compareSnapshots);
+  }
+
+  /** Returns a signal that is aborted if the storage does not respond. A large repository needs a far longer deadline than that takes to find out. */
+  #watchStorage(access: RepositoryAccess, outer: AbortSignal): Disposable & { readonly signal: AbortSignal } {
+    const controller = new AbortController();
+    const signal = AbortSignal.any([outer, controller.signal]);
+    const probe = async () => {
+      await sleep(this.#options.clock, SLOW_LISTING_MS, signal);
+      if (!signal.aborted) await this.#run(access, ['cat', 'config', '--no-lock'], signal, OPEN_TIMEOUT_MS);
+    };
+    probe().catch((error: unknown) => controller.abort(error));
+    return { signal, [Symbol.dispose]: () => controller.abort() };
   }
 
   async #query<T>(access: RepositoryAccess, args: readonly string[], signal: AbortSignal): Promise<T[]> {
