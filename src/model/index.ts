@@ -1092,6 +1092,7 @@ export {
   deploymentStates,
   type FailureLog,
   isInProgress,
+  isRelease,
   KEPT_REVISIONS,
   liveRevisionOf,
   progressStates,

@@ -72,6 +72,8 @@ export interface RevisionRecord {
   readonly RunsSince?: Timestamp;
   readonly EndedAt?: Timestamp;
   readonly State: DeploymentState;
+  /** Set if the revision only prepares a service for `ruche run`. It is no release, so a rollback looks past it. */
+  readonly IsSetup?: true;
   /** The revision that a manual rollback copied. */
   readonly CopyOf?: number;
   /** The revision that the stack returns to if this one fails. A first deployment and a manual rollback have none. */
@@ -84,6 +86,8 @@ export interface RevisionRecord {
   /** What the notes recommend. Clients get only those that would still be accepted. */
   readonly Remedies?: readonly Remedy[];
 }
+
+export const isRelease = ({ Origin, IsSetup }: RevisionRecord): boolean => Origin === 'deploy' && !IsSetup;
 
 export interface ServiceProgress {
   readonly Name: string;

@@ -103,6 +103,10 @@ test('ruche run enables the profile of a job, runs it once, and changes no deplo
   expect(await tasks()).toBe(before);
 });
 
+test('a rollback looks past the revision of that run', async () => {
+  expect(await ok('ruche rollback --dry-run 2>&1')).toContain('chat_workers');
+});
+
 test('ruche cp writes to every replica as its user, and reads directories back by the rules of docker cp', async () => {
   await ok('mkdir -p tree/é; echo one > tree/é/file; ln -s /etc/passwd tree/link; chmod 4755 tree/é/file');
   await ok('ruche cp tree workers:/tmp; ruche cp tree workers:/tmp/renamed; ruche cp --index 2 tree/. workers:/tmp');

@@ -27,6 +27,7 @@ import {
   type ImagePin,
   imageReferenceOf,
   isInProgress,
+  placeholderOf,
   type RevisionRecord,
   type Service,
   type ServiceSpec,
@@ -231,4 +232,10 @@ export class StackWorld extends World {
     } = Object.groupBy(findings, ({ severity, isWarning }) => (isWarning ? 'warning' : severity));
     return { ...submission, warnings, notes, questions };
   }
+}
+
+/** A service as `ruche run` sets it up. */
+export function placeholder(key: string, options: Parameters<typeof service>[2] = {}): RequestedService {
+  const { Spec = {}, ...rest } = service(key, 'tool:1', options);
+  return { ...rest, Spec: placeholderOf(Spec) };
 }

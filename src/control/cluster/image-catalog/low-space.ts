@@ -8,6 +8,7 @@
 import type { Instant } from '../../../base/index.ts';
 import {
   hasBuildTag,
+  isRelease,
   type Node,
   nameOf,
   parseInstant,
@@ -29,7 +30,7 @@ function olderRevisions(view: View, stack: StoredStack): RevisionRecord[] {
   const { History, Current } = stack;
   const latest = latestRecord(stack);
   // `rollback --data` undoes this release, with the snapshots that its record names.
-  const lastRelease = History.findLast(({ Origin }) => Origin === 'deploy');
+  const lastRelease = History.findLast(isRelease);
   // If a deployment in progress fails, the running revision must still have its predecessor.
   const lastSuccesses = History.filter((record) => hasWorked(stack, record)).slice(-2);
   const essential = [

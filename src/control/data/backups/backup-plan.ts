@@ -6,6 +6,7 @@ import {
   dumpCommandOf,
   hasInheritedDump,
   isJob,
+  isPlaceholder,
   isTerminal,
   labelValue,
   type Mount,
@@ -83,7 +84,7 @@ export function findArchivedMounts(view: View, service: Service): readonly Mount
 
 /**
  * Decides what a backup of a service saves now. A replica that cannot be backed up adds an error, and the others are still saved.
- * There is always a target or an error, except for a job that has not run yet. A replica with a dump can have a second target for its files.
+ * There is always a target or an error, except for a job or a placeholder that has not run yet. A replica with a dump can have a second target for its files.
  *
  * @param copiesFiles Saves the files, and no dump.
  * @param dumpsStopped Also dumps a service that is scaled to zero. Only a user's request may start its server.
@@ -119,7 +120,7 @@ export function planBackup(view: View, service: Service, copiesFiles: boolean, d
     if (typeof dump === 'string') addError(dump);
     else targets.push(dump);
   }
-  if (replicas.length === 0 && isJob(service.Spec)) return { targets, errors };
+  if (replicas.length === 0 && (isJob(service.Spec) || isPlaceholder(service.Spec))) return { targets, errors };
   if (replicas.length === 0) errors.push('the service has no task, and it has left no data on a node');
   else if (targets.length + errors.length === 0)
     errors.push('the service has no writable, named local volume; set the label ruche.backup.command');

@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest';
-import { Labels, StackWorld, service } from '../../../../test/support/control/stack-world.ts';
+import { Labels, placeholder, StackWorld, service } from '../../../../test/support/control/stack-world.ts';
 import { RUN_LEASE_MS, type ServiceId, type Task, taskTemplateContext } from '../../../model/index.ts';
+import { planBackup } from '../../data/backups/index.ts';
 import { serviceUpdate } from '../../services/writes/index.ts';
 import { findRunTask, type RunRequest, runCreation, runRenewal, runStart } from './index.ts';
 
@@ -122,6 +123,18 @@ describe('a run of a service with a local volume', () => {
     const { NodeID } = world.assignedTask(world.named('db').ID);
     world.deploy([service('db', 'db:1', { ...volume('data'), ...replicas(0) }), tool]);
     for (const key of ['db', 'tool']) expect(taskOf(world, createRun(world, key)).NodeID).toBe(NodeID);
+  });
+
+  test('leaves its data to a placeholder, whose backups then have it', () => {
+    const world = deployed(placeholder('tool', volume('data')));
+    const backup = () => planBackup(world.view, world.named('tool'), false);
+    expect(backup()).toEqual({ targets: [], errors: [] });
+    const id = createRun(world, 'tool');
+    start(world, id);
+    const { NodeID } = taskOf(world, id);
+    world.run(2 * LEASE_SECONDS);
+    expect(world.view.get('service', id)).toBeUndefined();
+    expect(backup()).toMatchObject({ targets: [{ node: { ID: NodeID }, volumes: [{ Name: 'data' }] }], errors: [] });
   });
 
   test('treats a required host path like a volume', () => {

@@ -9,6 +9,7 @@ import {
   desiredReplicas,
   type ExpectedVolume,
   isHostPath,
+  isPlaceholder,
   isTerminal,
   type Mount,
   type Service,
@@ -25,6 +26,7 @@ import {
   newestOf,
   parseSlotKey,
   type SlotKey,
+  slotKey,
   slotKeyOf,
   tasksInSlot,
 } from '../../replicas/tasks/index.ts';
@@ -63,6 +65,11 @@ export function updateSlotClaims(writes: RecordWrites, key: SlotKey): void {
   adoptHostname(writes, last, records, isCurrent);
   if (!isCurrent && !records.some((record) => findClaim(record, key)?.IsPending)) return;
   writes.settle(key, records, volumeAffinityOf(service.Spec) === 'none' ? 'surplus' : 'left-behind');
+
+  // A placeholder has no task of its own. Without this claim, its data would have neither snapshots nor backups after the run.
+  const origin = service.Internal.Run && view.get('service', service.Internal.Run.Origin.ID);
+  if (origin !== undefined && isPlaceholder(origin.Spec))
+    writes.settle(slotKey(origin.ID, { kind: 'slot', slot: 1 }), records);
 }
 
 /**

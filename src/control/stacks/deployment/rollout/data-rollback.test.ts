@@ -3,7 +3,7 @@
 import { expect, test } from 'vitest';
 import { operationJob } from '../../../../../test/support/control/operation-job.ts';
 import { SiteWorld } from '../../../../../test/support/control/site-world.ts';
-import { job, Labels, service } from '../../../../../test/support/control/stack-world.ts';
+import { job, Labels, placeholder, service } from '../../../../../test/support/control/stack-world.ts';
 import { trashedCopy } from '../../../../../test/support/trashed-copy.ts';
 import {
   DEFAULT_RETENTION,
@@ -366,6 +366,16 @@ test.each(['before', 'after'])(
     expect(backupStateOf(world.view, world.named('db').ID)?.pendingRequest !== undefined).toBe(moment === 'after');
   },
 );
+
+
+test('rollback --data undoes the last release, and not what "ruche run" has set up since', () => {
+  const world = new DataWorld();
+  world.deploy([db('db:2')]);
+  world.deploy([db('db:2'), placeholder('tool')]);
+  world.startDataRollback();
+  expect(world.finish()).toMatchObject({ State: 'succeeded', CopyOf: 1 });
+  expect(world.restored).toEqual(['[db:1]']);
+});
 
 test('rollback --data skips the data that a failed release has left for its fix', () => {
   const world = new DataWorld();

@@ -10,6 +10,7 @@ import {
   advise,
   COMMAND,
   describeVolumes,
+  isRelease,
   MAX_OPERATION_VOLUMES,
   type ReleaseSnapshot,
   type RevisionRecord,
@@ -224,8 +225,11 @@ export function dataRollbackTarget(
     controlError('stack-conflict', {
       reason: advise`${problem}; roll back without --data, and see "${{ Kind: 'search-snapshots' }}" for other snapshots`,
     });
-  const number = requested?.Number ?? History.findLast(({ Origin }) => Origin === 'deploy')?.RollbackTo;
-  const release = History.findLast(({ RollbackTo, Snapshots }) => RollbackTo === number && Snapshots !== undefined);
+  const releases = History.filter(isRelease);
+  const number = requested?.Number ?? releases.at(-1)?.RollbackTo;
+  // Only a user who names the revision before a setup means the snapshots of that setup.
+  const replaces = ({ RollbackTo, Snapshots }: RevisionRecord) => RollbackTo === number && Snapshots !== undefined;
+  const release = releases.findLast(replaces) ?? (requested && History.findLast(replaces));
   if (number === undefined || !History.some((record) => record.Number === number))
     throw refuse(`stack ${Spec.Name} has no release to undo`);
   const successor = History.find((record) => record.Number > number);

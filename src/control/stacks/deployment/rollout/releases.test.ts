@@ -2,7 +2,13 @@
 
 import { describe, expect, test } from 'vitest';
 import { RouteWorld, routed } from '../../../../../test/support/control/route-world.ts';
-import { job, Labels, type RequestedService, service } from '../../../../../test/support/control/stack-world.ts';
+import {
+  job,
+  Labels,
+  placeholder,
+  type RequestedService,
+  service,
+} from '../../../../../test/support/control/stack-world.ts';
 import { rolloutPolicy } from '../../../services/update/replace-slot.ts';
 
 const web = (version: number, options: Parameters<typeof service>[2] = {}) => service('web', `web:${version}`, options);
@@ -139,6 +145,17 @@ describe('a manual rollback', () => {
     }
     expect(() => world.rollBack()).toThrow('no earlier revision');
     expect(world.rollBack(3).State).toBe('succeeded');
+  });
+
+  test('undoes the last release, and not what "ruche run" has set up since', () => {
+    const tools = [placeholder('cli'), placeholder('seed')];
+    const world = released([web(1)], [web(2)], [web(2), placeholder('cli')], [web(2), ...tools], [web(3), ...tools]);
+    for (const image of ['web:2', 'web:1']) {
+      world.rollBack();
+      expect(world.images.web).toBe(image);
+    }
+    const direct = released([web(1)], [web(2)], [web(2), ...tools]);
+    expect(direct.rollBack()).toMatchObject({ State: 'succeeded', CopyOf: 1 });
   });
 
   test('restores all services although one fails, is not undone, and can be tried again', () => {

@@ -45,15 +45,24 @@ export function defaultRollbackTarget(view: View, stack: StoredStack): RevisionR
   const { CopyOf: attempted } = latestRecord(stack);
   if (attempted !== undefined && hasFailed(stack)) return stack.History.find((record) => record.Number === attempted);
   let rollback: RevisionRecord | undefined;
+  let runningRelease: number | undefined;
   for (const record of stack.History.toReversed()) {
     // The user has rejected the revisions between a rollback and its target.
     if (record.Number > (rollback?.CopyOf ?? record.Number)) continue;
     const runsAsCopy = rollback?.State === 'succeeded' && rollback.CopyOf === record.Number;
-    const isEligible = hasWorked(stack, record) && !runsAsCopy;
-    if (isEligible && !isRunning(view, stack, record.Number)) return record;
+    if (hasWorked(stack, record)) {
+      const runs = runsAsCopy || record.Number === runningRelease || isRunning(view, stack, record.Number);
+      if (!runs) return record;
+      if (record.IsSetup) runningRelease = releaseUnder(stack, record);
+    }
     if (record.Origin === 'rollback' && record.State !== 'rolled-back') rollback = record;
   }
   return undefined;
+}
+
+/** Returns the revision whose services a setup has kept. */
+function releaseUnder({ History }: StoredStack, setup: RevisionRecord): number | undefined {
+  return History.findLast((record) => record.Number < setup.Number && record.State !== 'rolled-back')?.Number;
 }
 
 /**

@@ -2,6 +2,7 @@
 
 import {
   isJob,
+  isPlaceholder,
   isScheduled,
   KEPT_REVISIONS,
   type RevisionContent,
@@ -61,12 +62,22 @@ export function newRevisions(
     ...(source && { Source: source }),
     CreatedAt,
     State: 'deploying',
+    ...(origin === 'deploy' && isSetup(changes) && { IsSetup: true }),
     ...(copyOf !== undefined && { CopyOf: copyOf }),
     ...(runningRevision !== undefined && origin !== 'rollback' && { RollbackTo: runningRevision }),
     ...(leavesWorkOfJobs && { Notes: [describeJobs(jobs)] }),
   };
   added.push({ record, content });
   return { added, revision, adopted, runningRevision };
+}
+
+/** Reports whether a deployment writes a placeholder, and at most creates the services that it depends on. */
+function isSetup(changes: readonly ServiceChange[]): boolean {
+  const writes = changes.filter(({ action }) => action !== 'none');
+  const writesPlaceholder = ({ desired }: ServiceChange) => desired !== undefined && isPlaceholder(desired.Spec);
+  return (
+    writes.some(writesPlaceholder) && writes.every((write) => write.action === 'create' || writesPlaceholder(write))
+  );
 }
 
 export function revisionCreation(view: View, stack: string, { record, content }: NewRevision, now: number): Change {
