@@ -39,13 +39,24 @@ export async function setUpService(daemon: DaemonAddress, name: string, flags: S
   const isWanted = (dependency: string) => flags.deps && !deployed.has(project.services.get(dependency));
   const profile = project.profileOf(key);
   const { deploy } = await import('./deploy.ts');
+  const { namesResultOf } = await import('../compose/index.ts');
+  // A deployed service whose image another one names would otherwise be selected with it, and be released from this directory.
+  const withOwnBuilds = (stack: Stack): Stack => {
+    const builders = stack.services.filter(({ spec }) => deployed.has(spec.Name));
+    const services = stack.services.map((service) => {
+      const builder = builders.find(({ build }) => build !== undefined && namesResultOf(service, build));
+      if (service.build !== undefined || builder?.build === undefined) return service;
+      return { ...service, build: builder.build, pullPolicy: 'build' };
+    });
+    return { ...stack, services };
+  };
   await deploy([key], {
     ...flags,
     profile: profile === undefined ? undefined : [profile],
     ingress: false,
     usesStderr: true,
     isAgreed: deployed.size === 0,
-    adapt: (stack) => withPlaceholder(stack, key, isWanted),
+    adapt: (stack) => withPlaceholder(withOwnBuilds(stack), key, isWanted),
   });
   if (process.exitCode) throw cliError('run-aborted', { reason: `${key} could not be set up` });
 }

@@ -68,7 +68,12 @@ export function storeProject(inputs: ProjectInputs, steps: Translated): void {
   const earlier = inputs.deployed.Record?.Project;
   // The services that a partial deployment leaves out still run what the earlier files and values have made of them.
   const keepsOthers = earlier !== undefined && hasSameSources(earlier, stored) && hasSameVariableFiles(inputs);
-  if (steps.sent.isPartial && !keepsOthers) return;
+  if (steps.sent.isPartial && !keepsOthers) {
+    // A service of another profile, as in `ruche run`, is no part of the earlier project, which therefore still holds.
+    const isApart = steps.sent.services.every(({ spec }) => !Object.hasOwn(earlier?.Services ?? {}, spec.Name ?? ''));
+    if (earlier !== undefined && isApart && hasSameVariableFiles(inputs)) inputs.project = earlier;
+    return;
+  }
 
   const result = withServices(inputs, steps, stored);
   if ('project' in result) inputs.project = result.project;

@@ -6,6 +6,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { labHostAddress } from '../../../src/lab/plan/names.ts';
 import { run, succeed, waitFor } from '../../support/command.ts';
 import { LabSwarm } from '../../support/lab-swarm.ts';
+import { withShortMonitor } from '../../support/short-waits.ts';
 import { OPERATION_TIMEOUT_MS } from '../../support/timing.ts';
 
 const COMPOSE = `name: chat
@@ -57,7 +58,7 @@ beforeAll(async () => {
   swarm = await LabSwarm.up('first-day', { managers: 1, workers: 2, heartbeat: 'long' }, '--separate-images');
   const fingerprint = /sha256:\w+/.exec(await ok('ruche endpoint enable 2>&1', asRoot()))?.[0];
   await ok(
-    'ruche user create alice --role operator --stack chat --stack chat-staging --password-file ../password',
+    'ruche user create alice --role operator --stack chat --stack chat-staging --stack tools --password-file ../password',
     asRoot(),
   );
   const url = `https://${labHostAddress(swarm.lab, { name: 'node1' })}:2378`;
@@ -101,10 +102,6 @@ test('ruche run enables the profile of a job, runs it once, and changes no deplo
   const before = await tasks();
   expect(await ok('SERVER_NAME=other.test ruche run --yes seed')).toBe('seeded');
   expect(await tasks()).toBe(before);
-});
-
-test('a rollback looks past the revision of that run', async () => {
-  expect(await ok('ruche rollback --dry-run 2>&1')).toContain('chat_workers');
 });
 
 test('ruche cp writes to every replica as its user, and reads directories back by the rules of docker cp', async () => {
@@ -161,6 +158,34 @@ test('a build reaches a service of its stack, and --no-cache runs its steps agai
   });
   expect(ofOtherStack.stderr).toContain('not manually attachable');
 });
+
+test('a tool in a profile releases nothing, and is in the way of neither variables nor a rollback', async () => {
+  const web = {
+    build: '.',
+    image: 'tools-app',
+    command: 'sleep 1000',
+    stop_signal: 'SIGKILL',
+    environment: ['MODE=$MODE'],
+  };
+  const tool = { image: 'tools-app', profiles: ['tools'], volumes: ['cache:/cache'] };
+  const file = { name: 'tools', services: { web: withShortMonitor(web), tool }, volumes: { cache: {} } };
+  await mkdir(join(directory, 'tools'));
+  await writeFile(join(directory, 'tools/compose.yaml'), JSON.stringify(file));
+  await writeFile(join(directory, 'tools/Dockerfile'), 'FROM busybox\nCOPY version /\n');
+  const inProject = (line: string) => ok(`cd ../tools; ${line}`);
+  await inProject('ruche env set MODE=a; for v in 1 2; do echo $v > version; ruche deploy --yes; done');
+
+  expect(await inProject("echo 3 > version; ruche run --yes tool sh -c 'tee /cache/kept < /version'")).toBe('3');
+  expect(await inProject('ruche exec web cat /version')).toBe('2');
+
+  await inProject('ruche env set --deploy --yes MODE=b');
+  expect(await inProject('ruche exec web printenv MODE')).toBe('b');
+  expect(await inProject('ruche env ls')).not.toContain('not deployed');
+  expect(await inProject('ruche run --yes tool cat /cache/kept')).toBe('3');
+
+  await inProject('ruche rollback --yes; ruche rollback --yes');
+  expect(await inProject("ruche exec web sh -c 'cat /version; echo $MODE'")).toBe('1\na');
+}, 300_000);
 
 test('deploys durations of a year, and finds them unchanged', async () => {
   const service = {

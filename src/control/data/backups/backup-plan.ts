@@ -4,9 +4,9 @@ import {
   DUMP_LABEL,
   desiredReplicas,
   dumpCommandOf,
+  hasBackupSchedule,
   hasInheritedDump,
   isJob,
-  isPlaceholder,
   isTerminal,
   labelValue,
   type Mount,
@@ -24,6 +24,7 @@ import { findPrimary, isLive, isOutdated, mayStillRun, needsPrimary } from '../.
 import {
   dataMountsOn,
   findVolumeLocation,
+  locateReplica,
   nameOfReplica,
   type Replica,
   recordsOfSlot,
@@ -84,7 +85,7 @@ export function findArchivedMounts(view: View, service: Service): readonly Mount
 
 /**
  * Decides what a backup of a service saves now. A replica that cannot be backed up adds an error, and the others are still saved.
- * There is always a target or an error, except for a job or a placeholder that has not run yet. A replica with a dump can have a second target for its files.
+ * There is always a target or an error, except for a job or a service without replicas that has not run yet. A replica with a dump can have a second target for its files.
  *
  * @param copiesFiles Saves the files, and no dump.
  * @param dumpsStopped Also dumps a service that is scaled to zero. Only a user's request may start its server.
@@ -120,11 +121,19 @@ export function planBackup(view: View, service: Service, copiesFiles: boolean, d
     if (typeof dump === 'string') addError(dump);
     else targets.push(dump);
   }
-  if (replicas.length === 0 && (isJob(service.Spec) || isPlaceholder(service.Spec))) return { targets, errors };
+  if (replicas.length === 0 && (isJob(service.Spec) || hasNothingToSave(view, service))) return { targets, errors };
   if (replicas.length === 0) errors.push('the service has no task, and it has left no data on a node');
   else if (targets.length + errors.length === 0)
     errors.push('the service has no writable, named local volume; set the label ruche.backup.command');
   return { targets, errors };
+}
+
+/** Reports whether a service is scaled to zero, and the backups of other services have whatever data its volumes have. */
+function hasNothingToSave(view: View, service: Service): boolean {
+  if (stopStateOf(view, service.ID) !== 'stopped') return false;
+  const data = locateReplica(view, service, 1);
+  const isSaved = (record: VolumeRecord) => writersOfRecord(view, record).some(({ Spec }) => hasBackupSchedule(Spec));
+  return data.kind === 'anywhere' || (data.kind === 'node' && data.records.every(isSaved));
 }
 
 /**

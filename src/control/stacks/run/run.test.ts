@@ -137,6 +137,17 @@ describe('a run of a service with a local volume', () => {
     expect(backup()).toMatchObject({ targets: [{ node: { ID: NodeID }, volumes: [{ Name: 'data' }] }], errors: [] });
   });
 
+  test("a service without replicas fails its backup only if no other one has its volume's data", () => {
+    const Labels = { 'ruche.backup.schedule': '@daily' };
+    const tool = service('tool', 'db:1', { ...volume('data'), ...replicas(0), Labels });
+    const errorsBeside = (options: object) => {
+      const world = deployed(service('db', 'db:1', { ...volume('data'), ...options }), tool);
+      return planBackup(world.view, world.named('tool'), false).errors;
+    };
+    expect(errorsBeside({ Labels })).toEqual([]);
+    expect(errorsBeside({})).toEqual([expect.stringContaining('has no task')]);
+  });
+
   test('treats a required host path like a volume', () => {
     const container = { Mounts: [{ Type: 'bind', Source: '/srv/db', Target: '/data' }] } as const;
     const options = { container, Labels: { 'ruche.volume.affinity': 'require' } };

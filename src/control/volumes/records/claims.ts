@@ -9,7 +9,6 @@ import {
   desiredReplicas,
   type ExpectedVolume,
   isHostPath,
-  isPlaceholder,
   isTerminal,
   type Mount,
   type Service,
@@ -66,10 +65,15 @@ export function updateSlotClaims(writes: RecordWrites, key: SlotKey): void {
   if (!isCurrent && !records.some((record) => findClaim(record, key)?.IsPending)) return;
   writes.settle(key, records, volumeAffinityOf(service.Spec) === 'none' ? 'surplus' : 'left-behind');
 
-  // A placeholder has no task of its own. Without this claim, its data would have neither snapshots nor backups after the run.
-  const origin = service.Internal.Run && view.get('service', service.Internal.Run.Origin.ID);
-  if (origin !== undefined && isPlaceholder(origin.Spec))
-    writes.settle(slotKey(origin.ID, { kind: 'slot', slot: 1 }), records);
+  const heir = heirOfRun(view, service);
+  if (heir !== undefined) writes.settle(heir, records);
+}
+
+/** A service without replicas claims the data of its run. If it never has a task, that data would otherwise get no snapshots or backups. */
+function heirOfRun(view: View, { Internal: { Run } }: Service): SlotKey | undefined {
+  const origin = Run && view.get('service', Run.Origin.ID);
+  if (origin === undefined || !isReplicated(origin) || desiredReplicas(origin.Spec) > 0) return undefined;
+  return slotKey(origin.ID, { kind: 'slot', slot: Run?.Origin.Slot ?? 1 });
 }
 
 /**

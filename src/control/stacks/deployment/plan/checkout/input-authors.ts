@@ -11,6 +11,7 @@ import {
   type CheckoutRecord,
   equalCanonical,
   imageReferenceOf,
+  isPlaceholder,
   type ProjectDirectory,
   payloadOf,
   pinDigest,
@@ -115,8 +116,9 @@ export function withAuthors(
   const { view, stack, content, kept } = proposed;
   const base = inputRevision(view, stack)?.content;
   const { Groups, inherited } = new Attribution(proposed, base, request, user).run();
-  // The services that a partial deployment leaves out still have the earlier values.
-  const generation = kept?.size ? base?.Inputs?.VariablesGeneration : request.Variables?.Generation;
+  // The services that a partial deployment leaves out still have the earlier values. A placeholder gets the new ones in its next run.
+  const keepsValues = specsOf(content).some((spec) => kept?.has(nameOfSpec(spec)) && !isPlaceholder(spec));
+  const generation = keepsValues ? base?.Inputs?.VariablesGeneration : request.Variables?.Generation;
   const VariablesWithValues = variablesWithValues(proposed, request, base);
   const VariableFields = variableFields(proposed, request);
   const Inputs = {
