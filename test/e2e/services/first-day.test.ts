@@ -58,7 +58,7 @@ beforeAll(async () => {
   swarm = await LabSwarm.up('first-day', { managers: 1, workers: 2, heartbeat: 'long' }, '--separate-images');
   const fingerprint = /sha256:\w+/.exec(await ok('ruche endpoint enable 2>&1', asRoot()))?.[0];
   await ok(
-    'ruche user create alice --role operator --stack chat --stack chat-staging --stack tools --password-file ../password',
+    'ruche user create alice --role operator --stack chat --stack chat-staging --password-file ../password',
     asRoot(),
   );
   const url = `https://${labHostAddress(swarm.lab, { name: 'node1' })}:2378`;
@@ -165,26 +165,26 @@ test('a tool in a profile releases nothing, and is in the way of neither variabl
     image: 'tools-app',
     command: 'sleep 1000',
     stop_signal: 'SIGKILL',
-    environment: ['MODE=$MODE'],
+    environment: ['COLOR=$COLOR'],
   };
   const tool = { image: 'tools-app', profiles: ['tools'], volumes: ['cache:/cache'] };
   const file = { name: 'tools', services: { web: withShortMonitor(web), tool }, volumes: { cache: {} } };
   await mkdir(join(directory, 'tools'));
   await writeFile(join(directory, 'tools/compose.yaml'), JSON.stringify(file));
   await writeFile(join(directory, 'tools/Dockerfile'), 'FROM busybox\nCOPY version /\n');
-  const inProject = (line: string) => ok(`cd ../tools; ${line}`);
-  await inProject('ruche env set MODE=a; for v in 1 2; do echo $v > version; ruche deploy --yes; done');
+  const inProject = (line: string) => ok(`cd ../tools; ${line}`, asRoot());
+  await inProject('ruche env set COLOR=a; for v in 1 2; do echo $v > version; ruche deploy --yes; done');
 
   expect(await inProject("echo 3 > version; ruche run --yes tool sh -c 'tee /cache/kept < /version'")).toBe('3');
   expect(await inProject('ruche exec web cat /version')).toBe('2');
 
-  await inProject('ruche env set --deploy --yes MODE=b');
-  expect(await inProject('ruche exec web printenv MODE')).toBe('b');
+  await inProject('ruche env set --deploy --yes COLOR=b');
+  expect(await inProject("ruche exec web sh -c 'echo $COLOR'")).toBe('b');
   expect(await inProject('ruche env ls')).not.toContain('not deployed');
   expect(await inProject('ruche run --yes tool cat /cache/kept')).toBe('3');
 
   await inProject('ruche rollback --yes; ruche rollback --yes');
-  expect(await inProject("ruche exec web sh -c 'cat /version; echo $MODE'")).toBe('1\na');
+  expect(await inProject("ruche exec web sh -c 'cat /version; echo $COLOR'")).toBe('1\na');
 }, 300_000);
 
 test('deploys durations of a year, and finds them unchanged', async () => {
