@@ -367,7 +367,6 @@ test.each(['before', 'after'])(
   },
 );
 
-
 test('rollback --data undoes the last release, and not what "ruche run" has set up since', () => {
   const world = new DataWorld();
   world.deploy([db('db:2')]);
