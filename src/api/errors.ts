@@ -391,6 +391,11 @@ export const apiError = defineErrors({
     message: ({ name, variables }: { name: string; variables: string }) =>
       `${name}: the database rejects a login with the new ${variables}, because its image creates accounts only with new data; keep the earlier value, or first change the account in the database with ALTER USER or CREATE USER, and then repeat this command`,
   },
+  'database-login-unverifiable': {
+    kind: 'conflict',
+    message: ({ name, volume, variables }: { name: string; volume: string; variables: string }) =>
+      `${name}: the new ${variables} would have no effect, because ${volume} already has a database; deploy the earlier value, and then change the account with ALTER USER or CREATE USER; if you do not need that data, remove the volume`,
+  },
   'stack-plan-outdated': {
     kind: 'conflict',
     message: ({ name }: { name: string }) =>

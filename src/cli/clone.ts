@@ -1,5 +1,6 @@
 /** Follows a clone for `ruche exec --at`, `ruche deploy --rehearse` and `ruche backup drill`, and keeps its lease. */
 import { constants } from 'node:os';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { formatMs, messageOf } from '../base/index.ts';
 import { callApi, type DaemonAddress, fetchApi, responseError } from '../client/index.ts';
 import { type CloneInfo, v1 } from '../contract/index.ts';
@@ -11,6 +12,8 @@ import { progressPrinter } from './volume/output.ts';
 /** Several renewals in a row can fail before the lease ends. */
 const RENEWAL_INTERVAL_MS = CLONE_LEASE_MS / 6;
 const REQUEST_TIMEOUT_MS = 5_000;
+const EVICTION_REPORT_MS = 5_000;
+const EVICTION_POLL_MS = 250;
 /** The command prints what it waits for after this time. */
 const QUIET_MS = 2_000;
 const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
@@ -45,11 +48,20 @@ export class CloneSession implements AsyncDisposable {
     return this.#clone;
   }
 
-  /** Returns why the cluster has ended the clone, if it has. It never rejects, because it only explains another error. */
-  async findEnd(): Promise<string | undefined> {
+  /**
+   * Returns why the cluster has ended the clone, if it has. It never rejects, because it only explains another error.
+   *
+   * @param wasKilled A node that evicts a clone kills its containers before the managers know, so this waits for them.
+   */
+  async findEnd(wasKilled = false): Promise<string | undefined> {
     const request = v1('GET /clones/{name}', { name: this.#clone.Name, query: {} });
-    const response = await callApi(this.#daemon, request, { timeoutMs: REQUEST_TIMEOUT_MS }).catch(() => undefined);
-    return response?.ok ? response.body.Message : undefined;
+    const deadline = performance.now() + (wasKilled ? EVICTION_REPORT_MS : 0);
+    for (;;) {
+      const response = await callApi(this.#daemon, request, { timeoutMs: REQUEST_TIMEOUT_MS }).catch(() => undefined);
+      const reason = response?.ok ? response.body.Message : undefined;
+      if (reason !== undefined || performance.now() >= deadline) return reason;
+      await sleep(EVICTION_POLL_MS);
+    }
   }
 
   /** Cancels the clone, and ends this process with a status. */

@@ -42,6 +42,9 @@ export function registerExec(program: Command): void {
     .action(execute);
 }
 
+/** The status of a command that has got SIGKILL. */
+const KILLED_STATUS = 137;
+
 async function execute(name: string, words: readonly string[], flags: ExecFlags): Promise<void> {
   const command = words[0] === '--' ? words.slice(1) : words;
   if (command[0]?.startsWith('-')) throw cliError('exec-option-misplaced', { option: command[0] });
@@ -65,7 +68,7 @@ async function executeInClone(daemon: DaemonAddress, name: string, command: read
     throw cliError('clone-ended', { reason: printable(clone.Message ?? clone.State) });
   }
   const requireClone = async () => {
-    const reason = await session.findEnd();
+    const reason = await session.findEnd(process.exitCode === KILLED_STATUS);
     if (reason !== undefined) throw cliError('clone-ended', { reason: printable(reason) });
   };
   try {

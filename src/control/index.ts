@@ -166,6 +166,7 @@ export {
   requireOpenableData,
   restoredDatabases,
   restoredNames,
+  SPACE_ADVICE,
   type StepInput,
   type StepResult,
   startObstacle,

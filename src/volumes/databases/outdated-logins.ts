@@ -1,8 +1,9 @@
 /** Decides which accounts of a restored database get the passwords of its variables. See docs/design/databases.md. */
 
-import { contentOf, runningRelease } from '../../control/index.ts';
+import { baseRevision, contentOf, isRemoved, runningRelease } from '../../control/index.ts';
 import {
   type ChangedLogin,
+  type CopySource,
   changedLogins,
   cloneId,
   databaseMountOf,
@@ -11,6 +12,7 @@ import {
   desiredReplicas,
   hasFeatureLevel,
   LEVEL_0_7,
+  localVolumeMounts,
   nameInCopy,
   type PayloadReader,
   payloadReader,
@@ -18,6 +20,7 @@ import {
   type RevisionService,
   replicatesItself,
   type ServiceSpec,
+  type StoredStack,
   stackId,
   stackOfClone,
   type VolumeOperation,
@@ -30,7 +33,10 @@ export interface OutdatedLogins {
   /** The version of the service that will run on the data. */
   readonly service: RevisionService;
   readonly database: RecognizedDatabase;
+  /** The restored volume. For a copy, the service is that of its source, and mounts another one. */
   readonly volume: string;
+  /** The service may never run on the data, so it must not convert files of another version. */
+  readonly needsOwnVersion: boolean;
   readonly logins: readonly ChangedLogin[];
 }
 
@@ -42,32 +48,70 @@ export function outdatedLogins(view: View, Spec: OperationSpec): OutdatedLogins[
   const { Stack: stack } = Spec;
   if (stack === undefined || !hasFeatureLevel(view, LEVEL_0_7)) return [];
   const original = stackOfClone(stack);
-  const read = payloadReader(view);
-  return upcomingServices(view, stack).flatMap((service) => {
-    const database = databaseOf(service.Spec);
-    const volume = volumeOf(service.Spec);
-    const restored = Spec.Volumes.find(({ Volume }) => Volume.Name === volume);
-    if (database === undefined || volume === undefined || restored === undefined) return [];
-    // A stopped service may get another image first, so its present one must not open the data.
-    if (desiredReplicas(service.Spec) === 0 || replicatesItself(service.Spec)) return [];
-
-    const savedAt = original === undefined ? restored.SavedState?.Time : timeOfClonedData(view, stack);
-    // An archive can be of any age.
-    const sinceMs = savedAt === undefined ? 0 : Date.parse(savedAt);
-    // The volume also identifies a service that has been renamed.
-    const isSameData = (name: string | undefined) =>
-      name !== undefined && (original === undefined ? name : nameInCopy(stack, original, name)) === volume;
-    const since = (earlier: ServiceSpec) =>
-      changedLogins(withDataOf(service.Spec, earlier), service.Spec, readerAt(view, sinceMs), read);
-    const inHistory = specsSince(view, original ?? stack, sinceMs).filter((spec) => isSameData(volumeOf(spec)));
-    // The stack also remembers the changes whose revisions have expired.
-    const { LoginChanges = [] } = view.get('stack', stackId(original ?? stack)) ?? {};
-    const recorded = LoginChanges.filter(({ Volume, At }) => isSameData(Volume) && Date.parse(At) > sinceMs);
-    const remembered = since({}).filter(({ login }) => recorded.some(({ User }) => User === login?.user));
-    const changes = [...remembered, ...inHistory.flatMap(since)];
-    const logins = [...new Map(changes.map((change) => [change.login?.user, change])).values()];
-    return logins.length === 0 ? [] : { service, database, volume, logins };
+  const services = upcomingServices(view, stack);
+  const stored = view.get('stack', stackId(stack));
+  const isStackRemoved = stored !== undefined && isRemoved(stored);
+  return Spec.Volumes.flatMap(({ Volume: { Name: volume }, SavedState, CopiedFrom }) => {
+    const own = databaseIn(services, volume).flatMap((user) => {
+      const savedAt = original === undefined ? SavedState?.Time : timeOfClonedData(view, stack);
+      // The volume also identifies a service that has been renamed.
+      const isSameData = (name: string) =>
+        (original === undefined ? name : nameInCopy(stack, original, name)) === volume;
+      const logins = loginsChangedSince(view, original ?? stack, user.service.Spec, isSameData, savedAt);
+      const needsOwnVersion = isStackRemoved || desiredReplicas(user.service.Spec) === 0;
+      return { ...user, volume, needsOwnVersion, logins };
+    });
+    const copied = original === undefined && CopiedFrom !== undefined ? loginsOfCopy(view, CopiedFrom, volume) : [];
+    return [...own, ...copied].filter(({ logins }) => logins.length > 0).slice(0, 1);
   });
+}
+
+/** A copy gets the present passwords of its source, because only a database with those may open it. It can be of any age. */
+function loginsOfCopy(view: View, { Stack, Volume }: CopySource, volume: string): OutdatedLogins[] {
+  return databaseIn(liveServices(view, Stack), Volume).flatMap((user) => {
+    const { Spec } = user.service;
+    // The node of the copy may lack the other volumes.
+    if (localVolumeMounts(Spec.TaskTemplate).length > 1) return [];
+    const logins = loginsChangedSince(view, Stack, Spec, (name) => name === Volume, undefined);
+    return { ...user, volume, needsOwnVersion: true, logins };
+  });
+}
+
+function databaseIn(services: readonly RevisionService[], volume: string) {
+  return services.flatMap((service) => {
+    const database = databaseOf(service.Spec);
+    const isUser = database !== undefined && volumeOf(service.Spec) === volume && !replicatesItself(service.Spec);
+    return isUser ? { service, database } : [];
+  });
+}
+
+/** @param savedAt It is absent for data that can be of any age, such as an archive. */
+function loginsChangedSince(
+  view: View,
+  name: string,
+  spec: ServiceSpec,
+  isSameData: (volume: string) => boolean,
+  savedAt: string | undefined,
+): ChangedLogin[] {
+  const sinceMs = savedAt === undefined ? 0 : Date.parse(savedAt);
+  const since = (earlier: ServiceSpec) =>
+    changedLogins(withDataOf(spec, earlier), spec, readerAt(view, sinceMs), payloadReader(view));
+  const stack = view.get('stack', stackId(name));
+  if (savedAt !== undefined && stack !== undefined && isFromDeletedStack(stack, sinceMs)) return since({});
+
+  const inHistory = specsSince(view, name, sinceMs).filter((earlier) => isSameData(volumeOf(earlier) ?? ''));
+  // The stack also remembers the changes whose revisions have expired.
+  const recorded = (stack?.LoginChanges ?? []).filter(
+    ({ Volume, At }) => isSameData(Volume) && Date.parse(At) > sinceMs,
+  );
+  const remembered = since({}).filter(({ login }) => recorded.some(({ User }) => User === login?.user));
+  const changes = [...remembered, ...inHistory.flatMap(since)];
+  return [...new Map(changes.map((change) => [change.login?.user, change])).values()];
+}
+
+/** Reports whether data is older than its stack, which has created its own database with the variables of today. */
+function isFromDeletedStack({ History: [first] }: StoredStack, savedMs: number): boolean {
+  return first?.Number === 1 && first.Origin === 'deploy' && savedMs < Date.parse(first.CreatedAt);
 }
 
 function volumeOf(spec: ServiceSpec): string | undefined {
@@ -88,6 +132,7 @@ function upcomingServices(view: View, name: string): readonly RevisionService[] 
   const stack = view.get('stack', stackId(name));
   const latest = stack?.History.at(-1);
   if (stack === undefined || latest === undefined) return [];
+  if (isRemoved(stack)) return baseRevision(view, name)?.content.Services ?? [];
   if (stack.Deployment.Phase !== 'rollout') return liveServices(view, name);
   const number = latest.State === 'rolling-back' ? latest.RollbackTo : latest.Number;
   return number === undefined ? [] : contentOf(view, stack, number).Services;

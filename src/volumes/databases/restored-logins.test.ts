@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { ComposeWorld } from '../../../test/support/control/compose-world.ts';
-import { findOperation } from '../../control/index.ts';
-import type { ContainerId, LoginAttempt } from '../../model/index.ts';
+import { findOperation, planRestore } from '../../control/index.ts';
+import { type ContainerId, type LoginAttempt, timestamp } from '../../model/index.ts';
 import { outdatedLogins } from './outdated-logins.ts';
 import { requireRestoredLogins } from './restored-logins.ts';
 
@@ -87,4 +87,39 @@ test.each([
   const { world, Spec } = restoreBetween(before, after);
   const logins = outdatedLogins(world.view, Spec).flatMap((database) => database.logins);
   expect(logins.map(({ login }) => login?.password)).toEqual(expected);
+});
+
+type Request = Partial<Parameters<typeof planRestore>[1]>;
+
+const stop = (world: ComposeWorld) =>
+  world.updateByHand('db', (spec) => ({ ...spec, Mode: { Replicated: { Replicas: 0 } } }));
+
+test.each<[string, Change, Request]>([
+  ['a stopped service', stop, {}],
+  ['another volume', () => undefined, { name: 'shop_copy' }],
+  ['another stack', () => undefined, { stack: 'staging' }],
+])('a restore into %s sets a changed password, but converts no files', (_case, prepare, request) => {
+  const world = new ComposeWorld({ db: image });
+  withVariable('old')(world);
+  const snapshots = [world.snapshot('db', 'files')];
+  world.run(5);
+  withVariable('new')(world);
+  prepare(world);
+  const { spec } = planRestore(world.view, { snapshots, node: undefined, name: undefined, ...request });
+  const expected = {
+    volume: spec.Volumes[0]?.Volume.Name,
+    needsOwnVersion: true,
+    logins: [{ login: { password: 'new' } }],
+  };
+  expect(outdatedLogins(world.view, spec)).toMatchObject([expected]);
+});
+
+test('data from before the first deployment of a stack gets its passwords', () => {
+  const world = new ComposeWorld({ db: image });
+  const Time = timestamp(world.now);
+  world.run(5);
+  withVariable('new')(world);
+  const snapshots = [{ ...world.snapshot('db', 'files'), Time }];
+  const { spec } = planRestore(world.view, { snapshots, node: undefined, name: undefined });
+  expect(outdatedLogins(world.view, spec)).toMatchObject([{ logins: [{ login: { password: 'new' } }] }]);
 });

@@ -5,6 +5,8 @@ import {
   type ChangedLogin,
   databaseMountOf,
   databaseOf,
+  dataNameOf,
+  formatServer,
   nameOf,
   normalPath,
   parentStackOf,
@@ -51,7 +53,9 @@ export async function setRestoredPasswords(
     // The entrypoint would initialize a missing database, without the init scripts.
     if (logins.length === 0 || !(await hasDatabase(ports, operation, outdated, volume, signal))) continue;
     const template = templateOf(service, ID);
-    const plan = { ...sealedForPasswords(view, template, restored), database, volume, logins };
+    const mounted = dataNameOf(databaseMountOf(service.Spec) ?? {});
+    const volumes = new Map([...restored, [mounted, volume]]);
+    const plan = { ...sealedForPasswords(view, template, volumes), database, volume, logins };
     await nodes.setPasswords(Spec.Target.NodeID, ID, plan, signal);
   }
 }
@@ -73,7 +77,7 @@ function templateOf({ Spec, Pin, Credentials }: RevisionService, operationId: st
 async function hasDatabase(
   { clock, nodes }: Ports<'findDatabases'>,
   { Spec }: Operation,
-  { service, database }: OutdatedLogins,
+  { service, database, needsOwnVersion }: OutdatedLogins,
   volume: string,
   signal: AbortSignal,
 ): Promise<boolean> {
@@ -82,7 +86,9 @@ async function hasDatabase(
   const search = { volume: { Name: volume, Labels: {} }, subpath: VolumeOptions?.Subpath ?? '', paths: [`.${path}`] };
   const deadline = { timeoutMs: NODE_TIMEOUT_MS, what: `reading the new files of ${service.Spec.Name}`, signal };
   const found = await withTimeout(clock, deadline, (inner) => nodes.findDatabases(Spec.Target.NodeID, search, inner));
-  return found.some((each) => normalPath(each.path) === path && each.server.name === database.name);
+  const server = found.find((each) => normalPath(each.path) === path)?.server;
+  if (server === undefined) return false;
+  return needsOwnVersion ? formatServer(server) === formatServer(database) : server.name === database.name;
 }
 
 /**

@@ -1,6 +1,7 @@
 /** Keeps the users and the passwords in the variables of a database equal to those that its server accepts. */
 import { formatList, withTimeout } from '../../../base/index.ts';
 import {
+  contentOf,
   type DeploymentPlan,
   type Finding,
   finding,
@@ -21,6 +22,8 @@ import {
   replicatesItself,
   type Service,
   type ServiceSpec,
+  STACK_LABEL,
+  stackId,
   volumesOfSnapshot,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
@@ -42,7 +45,7 @@ interface LoginChange {
  * not depend on the server, so it only gets the questions. A database whose data returns too gets none, because the
  * restore sets its passwords.
  *
- * @throws {RucheError} `database-login-rejected`
+ * @throws {RucheError} `database-login-rejected` or `database-login-unverifiable`
  */
 export async function checkPlannedLogins(
   ports: ApiPorts,
@@ -50,14 +53,42 @@ export async function checkPlannedLogins(
   signal: AbortSignal,
 ): Promise<Finding[]> {
   const restored = (proposed.restores ?? []).flatMap(volumesOfSnapshot);
-  const changes = submission.changes.flatMap(({ live, desired }) => {
-    if (live === undefined || desired === undefined || replicatesItself(desired.Spec)) return [];
-    const mount = databaseMountOf(desired.Spec);
-    if (mount !== undefined && restored.includes(dataNameOf(mount))) return [];
-    return { live, next: desired.Spec, logins: changedLogins(live.Spec, desired.Spec, payloadReader(proposed.view)) };
+  const read = payloadReader(proposed.view);
+  const changes = submission.changes.flatMap((change) => {
+    const next = change.desired?.Spec;
+    const volume = next && volumeOf(next);
+    if (next === undefined || volume === undefined || replicatesItself(next) || restored.includes(volume)) return [];
+    // A renamed service takes over the volume of its predecessor.
+    const live = [change, ...submission.changes].find((each) => each.live && volumeOf(each.live.Spec) === volume)?.live;
+    const earlier = live ?? change.live;
+    if (live === undefined && proposed.origin === 'deploy') requireLastLogins(view, next, volume, read);
+    return earlier === undefined ? [] : { live: earlier, next, logins: changedLogins(earlier.Spec, next, read) };
   });
   const unverified = proposed.origin === 'deploy' ? await verify(ports, view, changes, signal) : changes;
   return unverified.flatMap(describeUnverified);
+}
+
+function volumeOf(spec: ServiceSpec): string | undefined {
+  const mount = databaseMountOf(spec);
+  return mount && dataNameOf(mount);
+}
+
+/**
+ * No server can try a login on the data that a removed service has left, so that data keeps the logins of its last release.
+ *
+ * @throws {RucheError} `database-login-unverifiable`
+ */
+function requireLastLogins(view: View, next: ServiceSpec, volume: string, read: PayloadReader): void {
+  const stack = view.get('stack', stackId(next.Labels?.[STACK_LABEL] ?? ''));
+  if (stack === undefined || [...view.find('volumeRecord', 'volume', volume)].length === 0) return;
+  const releases = stack.History.filter(({ State, Origin }) => State === 'succeeded' && Origin !== 'removal');
+  const services = releases.flatMap((record) => contentOf(view, stack, record.Number).Services);
+  const last = services.findLast(({ Spec }) => volumeOf(Spec) === volume)?.Spec;
+  // A secret of that release may be gone.
+  if (last === undefined || changedLogins(next, last, read).some(({ login }) => login === undefined)) return;
+  const variables = changedLogins(last, next, read).flatMap((changed) => (changed.login ? changed.variables : []));
+  if (variables.length > 0)
+    throw apiError('database-login-unverifiable', { name: next.Name ?? '', volume, variables: formatList(variables) });
 }
 
 /**

@@ -179,7 +179,7 @@ function planSnapshots(view: View, request: RestoreRequest): RestorePlan {
     ...(snapshot.Volume === names[at] && continuationOf(view, snapshot, request.copies)),
     isOutsidePool: snapshot.Local?.IsOutsidePool === true,
     ...(snapshot.Hostnames !== undefined && { Hostnames: snapshot.Hostnames }),
-    ...copySourceOf(snapshot, stack),
+    ...copySourceOf(snapshot, stack, names[at]),
   }));
   const source = sourceOf(view, first, snapshots);
   requireOwner(name, stack, request.stack);
@@ -200,8 +200,13 @@ function planSnapshots(view: View, request: RestoreRequest): RestorePlan {
   return { ...plan, warnings: [...plan.warnings, warning('placement', name, miss)] };
 }
 
-function copySourceOf({ Stack, Volume }: BackupSnapshot, target: string | undefined): { CopiedFrom?: CopySource } {
-  return Stack === undefined || Volume === undefined || Stack === target ? {} : { CopiedFrom: { Stack, Volume } };
+function copySourceOf(
+  { Stack, Volume }: BackupSnapshot,
+  stack: string | undefined,
+  volume: string | undefined,
+): { CopiedFrom?: CopySource } {
+  if (Stack === undefined || Volume === undefined) return {};
+  return Stack === stack && Volume === volume ? {} : { CopiedFrom: { Stack, Volume } };
 }
 
 /** Reports whether a restored volume has belonged to a stack. A backup names the stack of its service instead, even for an external volume. */

@@ -1,5 +1,5 @@
 /** Chooses the nodes of replacements that do not exist yet. See `prepareReplacement`. */
-import type { Node, Preparation, Task } from '../../../model/index.ts';
+import { conditionTypes, type Node, type Preparation, type Task } from '../../../model/index.ts';
 import type { Transaction } from '../../../store/index.ts';
 import {
   currentPreparation,
@@ -59,8 +59,9 @@ function chooseNode(pass: SchedulingPass, task: Task, specVersion: number): Node
   const request = nodeSet.services.requestForTask(view, replacement);
   const own = task.NodeID && nodeSet.candidate(task.NodeID);
   if (request === undefined || !own || !isKnownToRun(view, task)) return undefined;
-  // A node that is only reconnecting keeps the tasks that are tied to it.
-  const isUsable = isEligible(own, request) || own.node.Status.State !== 'ready';
+  // A node keeps the tasks that are tied to it while it reconnects, and in any condition, such as disk pressure.
+  const requirements = { ...request.requirements, tolerated: conditionTypes };
+  const isUsable = isEligible(own, { requirements }) || own.node.Status.State !== 'ready';
   if (slotRefOf(task).kind === 'node' || (isUsable && staysOnItsNode(view, task))) return own.node;
 
   const chosen = chooseByRank(pass, request, task) ?? (isEligible(own, request) ? own : undefined);

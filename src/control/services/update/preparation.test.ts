@@ -187,3 +187,18 @@ describe('requests wait for the replacement', () => {
     expect(world.tasks(ID).filter(isAwaitedReplacement)).toEqual([]);
   });
 });
+
+test('a task with data keeps running if its node is under disk pressure and cannot download the new image', () => {
+  const { world, ID, old } = running(withData, 3);
+  const nodeId = world.running(ID)[0]?.NodeID ?? expect.unreachable();
+  const Internal = { DiskPressure: { Path: '/', Resource: 'space' } } as const;
+  world.changeNode(nodeId, (node) => ({ ...node, Description: { ...node.Description, Internal } }));
+  world.agents.setBehavior('web:2', { failsToFetch: true });
+  world.updateService(ID, toNextImage);
+  world.run(1);
+  expect(world.live(ID).map((task) => task.ID)).toEqual(old);
+  world.run(120);
+  expect(servingIds(world, ID)).toEqual(old);
+  const failed = [...world.view.tasksOfService(ID)].filter(({ Status }) => Status.State === 'rejected');
+  expect(failed.map(({ NodeID }) => NodeID)).toEqual([nodeId]);
+});
