@@ -5,6 +5,7 @@ import type { Remedy } from '../../../../contract/index.ts';
 import {
   advise,
   cancellationOfOperation,
+  changedLogins,
   type DataRollback,
   type DeploymentFailure,
   type DeploymentState,
@@ -21,8 +22,10 @@ import {
   type OperationSpec,
   orRun,
   type PreReleaseSnapshot,
+  payloadReader,
   type RevisionContent,
   remediesOf,
+  replicatesItself,
   type Service,
   type ServiceProgress,
   type StoredStack,
@@ -133,9 +136,21 @@ export function failDeployment(view: View, failed: StoredStack, failure: Deploym
   const notUndone = [...startedJobs, ...oneShots.map(({ name }) => name)];
   const noted = notUndone.length === 0 ? rollingBack : withNote(rollingBack, describeJobs(notUndone));
   const mayHaveRun = changes.some(({ live }) => live === undefined || !hasOnlyRejectedTasks(view, live));
-  const advice = [...describeRemainingData(stack, Data, mayHaveRun), ...describeLeftovers(stack)];
+  const logins = changes
+    .filter(({ name }) => !Data?.Services.includes(name))
+    .flatMap((change) => describeKeptLogins(view, change));
+  const advice = [...logins, ...describeRemainingData(stack, Data, mayHaveRun), ...describeLeftovers(stack)];
   const advised = advice.reduce(withNote, noted);
   return withDeployment(advised, { Rollback, ...(Data && { Data }), ProgressAt: now });
+}
+
+function describeKeptLogins(view: View, { name, live, desired }: ServiceChange): string[] {
+  if (live === undefined || desired === undefined || replicatesItself(live.Spec)) return [];
+  const variables = changedLogins(live.Spec, desired.Spec, payloadReader(view)).flatMap((login) => login.variables);
+  if (variables.length === 0) return [];
+  return [
+    `The rollback gives ${name} its earlier ${formatList(variables)}, but does not change its accounts. If logins fail, undo your ALTER USER, or deploy a fix. That needs no rollback of the data.`,
+  ];
 }
 
 /** Reports whether no container of a service's current version has started, as after a failed download. */
