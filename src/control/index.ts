@@ -166,7 +166,6 @@ export {
   requireOpenableData,
   restoredDatabases,
   restoredNames,
-  SPACE_ADVICE,
   type StepInput,
   type StepResult,
   startObstacle,

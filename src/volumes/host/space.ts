@@ -3,7 +3,6 @@
  * its tasks and its manager. The announced size is not enough for that, because it comes from another node or from an archive.
  */
 import { type Clock, formatBytes } from '../../base/index.ts';
-import { SPACE_ADVICE } from '../../control/index.ts';
 import { type DiskThresholds, findShortage, measureDisk } from '../../os/index.ts';
 import { refused } from '../errors.ts';
 import { isPooled } from '../pool/pooled-data.ts';
@@ -31,9 +30,9 @@ export async function requireSpace({ thresholds, pool }: SpaceLimits, directory:
   if (shortage === undefined) return;
   if (shortage === 'space' && sizeBytes > 0)
     throw refused(
-      `the data needs ${formatBytes(sizeBytes)}, but only ${formatBytes(usage.freeBytes)} are free, and the node must stay out of disk pressure; ${SPACE_ADVICE}`,
+      `the data needs ${formatBytes(sizeBytes)}, but only ${formatBytes(usage.freeBytes)} are free, and the node must stay out of disk pressure`,
     );
-  throw refused(`the disk is almost out of ${shortage}, so the copy was stopped; ${SPACE_ADVICE}`);
+  throw refused(`the disk is almost out of ${shortage}, so the copy was stopped`);
 }
 
 /** Returns a signal that also aborts once `requireSpace` fails. The checks end with the signal, or when the result is disposed of. */

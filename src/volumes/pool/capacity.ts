@@ -1,7 +1,5 @@
 /** Measures the free space of a volume pool, and grows and shrinks its file. See docs/design/snapshots.md#space. */
-
 import { type Clock, formatBytes, type Log, messageOf } from '../../base/index.ts';
-import { SPACE_ADVICE } from '../../control/index.ts';
 import { type DiskThresholds, measureDisk, type ReclaimSpace, spareBytes } from '../../os/index.ts';
 import { refused } from '../errors.ts';
 import { measurePendingBytes } from './btrfs.ts';
@@ -228,4 +226,6 @@ const roundUp = (bytes: number) => Math.ceil(bytes / SIZE_UNIT_BYTES) * SIZE_UNI
 const roundDown = (bytes: number) => Math.floor(bytes / SIZE_UNIT_BYTES) * SIZE_UNIT_BYTES;
 
 export const lackOfSpace = (bytes: number) =>
-  refused(`the volume pool needs ${formatBytes(bytes)} more, which its disk cannot spare; ${SPACE_ADVICE}`);
+  refused(
+    `the volume pool needs ${formatBytes(bytes)} more, which its disk cannot spare; free up space, or enlarge the disk`,
+  );

@@ -2,7 +2,6 @@ import { expect, test } from 'vitest';
 import { ComposeWorld } from '../../../../test/support/control/compose-world.ts';
 import { Labels, service } from '../../../../test/support/control/stack-world.ts';
 import type { Clone, FailureLog, StoredStack } from '../../../model/index.ts';
-import { SPACE_ADVICE } from '../../data/operations/index.ts';
 import { concludeStage } from './verdict.ts';
 
 const NOW = 10_000;
@@ -73,18 +72,4 @@ test.each([
   world.run(10);
   expect(world.taskIds('app')).toHaveLength(1);
   expect(concludeStage(world.view, clone, world.stack, world.now) !== undefined).toBe(isOpenEarly);
-});
-
-test.each([
-  ['has no room', `the disk is almost out of space; ${SPACE_ADVICE}`, 'inconclusive'],
-  ['is lost', 'the connection to node2 failed', 'canceled'],
-])('a rehearsal whose node %s during the restore is not rehearsed only if it does not fit', (_case, Message, State) => {
-  const clone = { ...rehearsal, Status: { ...rehearsal.Status, Stage: 0 } };
-  const Deployment = { Phase: 'ended', Services: [] };
-  const stack = {
-    History: [{ Number: 1, State: 'failed', Failure: { Message } }],
-    Deployment,
-  } as unknown as StoredStack;
-  const [change] = concludeStage(new ComposeWorld().view, clone, stack, NOW)?.changes ?? [];
-  expect(change).toMatchObject({ object: { Status: { State } } });
 });

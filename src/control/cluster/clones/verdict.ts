@@ -8,7 +8,6 @@ import {
   type StoredStack,
 } from '../../../model/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
-import { SPACE_ADVICE } from '../../data/operations/index.ts';
 import { assessService, awaitsFailureLog, latestRecord, meetsCondition } from '../../stacks/deployment/index.ts';
 import { cloneEnd, statusUpdate, withStatus } from './records.ts';
 import { dataVolumesOf } from './seal.ts';
@@ -99,8 +98,6 @@ function concludeFailure(
   switch (stage.Kind) {
     case 'data':
     case 'dumps':
-      if (result === undefined && Message.includes(SPACE_ADVICE))
-        return cloneEnd(failed, 'inconclusive', `the clone does not fit: ${message}`, now);
       // A restore also fails if its node is lost, which can happen before that node counts as down.
       if (result === undefined) return cloneEnd(failed, 'canceled', message, now);
       return cloneEnd(failed, 'inconclusive', `the running release does not start in a clone: ${message}`, now);

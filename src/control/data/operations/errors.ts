@@ -21,6 +21,3 @@ declare module '../../../base/index.ts' {
     volumeOperation: CodeOf<typeof operationError>;
   }
 }
-
-/** Ends each error of a node that has no room for a copy. A rehearsal tells those from the loss of a node by it. */
-export const SPACE_ADVICE = 'free up space, or enlarge the disk';

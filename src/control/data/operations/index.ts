@@ -5,7 +5,7 @@
 export { arrivalObstacle } from './capacity.ts';
 export { conversionLoop } from './conversion-loop.ts';
 export { requireLoadableDump } from './dump-release.ts';
-export { impossible, SPACE_ADVICE } from './errors.ts';
+export { impossible } from './errors.ts';
 export { chooseCopy, findPromotableCopy, whenFenced } from './failover.ts';
 export { awaitsDeparture, failoverLoop } from './failover-loop.ts';
 export { type FailoverObstacle, findFailoverObstacle, findMissingData, isRefusal } from './failover-obstacles.ts';
