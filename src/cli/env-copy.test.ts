@@ -24,6 +24,6 @@ test('refuses a name without a stored value', () => {
   expect(() => copyOfVariables('shop', source, ['constructor'], [])).toThrow('no stored variable constructor');
 });
 
-test('asks for no secrets, because a staging copy must not get the keys of production', () => {
+test('copies no secrets, because a staging copy must not get the keys of production', () => {
   expect(copyOfVariables('shop', NOTHING_DEPLOYED, [], [])).toEqual({ Variables: [], KeepExisting: true });
 });

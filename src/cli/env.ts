@@ -201,7 +201,7 @@ async function update(name: string, body: Update, flags: EnvFlags): Promise<void
   if (body.Variables.length > 0 || source === undefined) printPlain(...describeVariableUpdate(name, body, result));
   for (const secret of CopiedSecrets) printPlain(`The secret ${secret} has the rotated content of ${source}.`);
   if (source !== undefined && CopiedSecrets.length === 0)
-    printPlain(`${source} has no rotated secret that ${name} lacks.`);
+    printPlain(`There are no rotated secrets to copy from ${source}.`);
   if (!flags.deploy && result.Changed.length > 0)
     printPlain(
       `The change takes effect with the next "${COMMAND.deploy}". To apply it now, run ${quoteCommand({ Kind: 'apply-variables', Stack: name })}.`,

@@ -2,8 +2,8 @@
  * Decides when a health check that has never passed is no longer worth waiting for.
  *
  * Failures before the first success do not count, because a first initialization or a crash recovery can take any time.
- * A mistake in the check looks the same, but it keeps a working server from its traffic until the deployment times out.
- * The agent tells the two apart by other evidence that the server is up. It only reports its finding, and the container
+ * A mistake in the check has the same symptoms, but it keeps a working server from its traffic until the deployment times out.
+ * The agent distinguishes the two by other evidence that the server is up. It only reports its finding, and the container
  * keeps running, so that a restart outside a deployment never turns into a loop.
  */
 import { databaseOf, healthStartPeriodMs, type TaskTemplate } from '../../model/index.ts';
@@ -11,7 +11,7 @@ import { readinessCommand } from '../container/database-check.ts';
 import { type CheckResult, describeCheckFailure, type StartupCheck } from './health.ts';
 
 /** A check with a short interval still gets this many milliseconds, because a server is often busy just after its start. */
-const MIN_PATIENCE_MS = 10_000;
+const MIN_GRACE_PERIOD_MS = 10_000;
 
 /** The exit codes with which shells and container runtimes report a command that is missing or not executable. */
 const CANNOT_RUN_EXIT_CODES = [126, 127];
@@ -42,11 +42,11 @@ export function checkLimitsOf({ ServiceLabels: Labels = {}, Spec }: TaskTemplate
 }
 
 /** Returns how long a check may fail once its server is up, in milliseconds. */
-export function patienceMs({ retries, intervalMs }: StartupCheck): number {
-  return Math.max(MIN_PATIENCE_MS, retries * intervalMs);
+export function gracePeriodMs({ retries, intervalMs }: StartupCheck): number {
+  return Math.max(MIN_GRACE_PERIOD_MS, retries * intervalMs);
 }
 
-/** Describes a result that a server has given after `patienceMs`. Returns `undefined` if the check may still pass. */
+/** Describes a result that a server has given after `gracePeriodMs`. Returns `undefined` if the check may still pass. */
 export function describeOverdueCheck(result: CheckResult, { database }: CheckLimits): string | undefined {
   if (result.ExitCode === 0) return undefined;
   const cannotRun = CANNOT_RUN_EXIT_CODES.includes(result.ExitCode) || NOT_FOUND_OUTPUT.test(result.Output.trim());

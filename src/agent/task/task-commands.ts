@@ -12,13 +12,13 @@ import { truncateError } from './container-info.ts';
 import type { HookKind, TaskEvent, TaskMachine } from './events.ts';
 import type { CheckResult, StartupCheck } from './health.ts';
 import { dueHook, shouldRun } from './observe.ts';
-import { type CheckLimits, describeOverdueCheck, patienceMs } from './overdue-check.ts';
+import { type CheckLimits, describeOverdueCheck, gracePeriodMs } from './overdue-check.ts';
 
 /** How much of the end of a command's output goes into the task's status, in characters. */
 const MAX_OUTPUT_CHARACTERS = 300;
 
 const LISTENER_TIMEOUT_MS = 1_000;
-/** How often the agent looks whether the server of a task that is not healthy yet is up, in milliseconds. */
+/** How often the agent checks whether the server of a task that is not healthy yet is up, in milliseconds. */
 const SERVER_POLL_MS = 2_000;
 
 export interface TaskCommandsOptions {
@@ -111,7 +111,7 @@ export class TaskCommands {
     while (message === undefined) {
       await this.#pause(run, SERVER_POLL_MS);
       if (!(await this.#isServerUp(run, check, limits))) continue;
-      await this.#pause(run, patienceMs(check));
+      await this.#pause(run, gracePeriodMs(check));
       if (!(await this.#isServerUp(run, check, limits))) continue;
       message = describeOverdueCheck(await this.#runCheck(run, check.command, check.timeoutMs), limits);
     }

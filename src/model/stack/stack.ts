@@ -72,7 +72,7 @@ export interface RevisionRecord {
   readonly RunsSince?: Timestamp;
   readonly EndedAt?: Timestamp;
   readonly State: DeploymentState;
-  /** Set if the revision only prepares a service for `ruche run`. It is no release, so a rollback looks past it. */
+  /** Set if the revision only prepares a service for `ruche run`. It is not a release, so a rollback undoes the one before it. */
   readonly IsSetup?: true;
   /** The revision that a manual rollback copied. */
   readonly CopyOf?: number;

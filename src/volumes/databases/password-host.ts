@@ -81,7 +81,7 @@ function runAction(
 }
 
 /**
- * Gives a user the password on each of its hosts. A user that the data lacks is skipped. Names and passwords are hexadecimal,
+ * Gives a user the password on each of its hosts. A user that does not exist is skipped. Names and passwords are hexadecimal,
  * so that only the server quotes them.
  */
 function mysqlStatements(logins: PasswordPlan['logins']): string {

@@ -27,7 +27,7 @@ const GROUP_LABELS = ['ruche.placement.with', 'ruche.placement.node'];
 
 /**
  * Returns `next` with the labels that protect the data of `current`, unless it sets them to `off`. `docker stack
- * deploy` replaces all labels, and knows nothing of `x-ruche`. Returns `next` itself if it lacks none.
+ * deploy` replaces all labels, and knows nothing of `x-ruche`. Returns `next` itself if none is missing.
  */
 export function keepProtection(next: ServiceSpec, current: ServiceSpec): ServiceSpec {
   const { standby, snapshots, backup } = protectionLabels;
@@ -60,7 +60,7 @@ export function earlierDatabaseLabels(
 
 /**
  * Returns `next` with the labels of the database in `current`, which its dumps, its restores and the checks of its node
- * need. Returns `next` itself if it lacks none.
+ * need. Returns `next` itself if none is missing.
  */
 export function keepDatabase(next: ServiceSpec, current: ServiceSpec): ServiceSpec {
   const labels = Object.entries(earlierDatabaseLabels(next, current) ?? {});

@@ -65,12 +65,12 @@ export function updateSlotClaims(writes: RecordWrites, key: SlotKey): void {
   if (!isCurrent && !records.some((record) => findClaim(record, key)?.IsPending)) return;
   writes.settle(key, records, volumeAffinityOf(service.Spec) === 'none' ? 'surplus' : 'left-behind');
 
-  const heir = heirOfRun(view, service);
-  if (heir !== undefined) writes.settle(heir, records);
+  const originSlot = originSlotOf(view, service);
+  if (originSlot !== undefined) writes.settle(originSlot, records);
 }
 
 /** A service without replicas claims the data of its run. If it never has a task, that data would otherwise get no snapshots or backups. */
-function heirOfRun(view: View, { Internal: { Run } }: Service): SlotKey | undefined {
+function originSlotOf(view: View, { Internal: { Run } }: Service): SlotKey | undefined {
   const origin = Run && view.get('service', Run.Origin.ID);
   if (origin === undefined || !isReplicated(origin) || desiredReplicas(origin.Spec) > 0) return undefined;
   return slotKey(origin.ID, { kind: 'slot', slot: Run?.Origin.Slot ?? 1 });

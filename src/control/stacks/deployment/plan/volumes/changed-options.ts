@@ -58,13 +58,13 @@ function mountsOfRunningTasks(view: View, service: Service, spec: ServiceSpec): 
   });
 }
 
-/** Reports whether the volume of a running mount is known to have other settings than `wanted`. */
-function contradicts(wanted: Mount, running: Mount, earlier: readonly Mount[]): boolean {
+/** Reports whether the volume of a running mount is known to have other settings than `desired`. */
+function contradicts(desired: Mount, running: Mount, earlier: readonly Mount[]): boolean {
   const { DriverConfig: existing, Labels } = running.VolumeOptions ?? {};
-  const { Name, Options } = wanted.VolumeOptions?.DriverConfig ?? {};
+  const { Name, Options } = desired.VolumeOptions?.DriverConfig ?? {};
   // A mount without settings accepts any volume: an external one, or one whose settings the file has lost by mistake.
   if (existing === undefined && Labels?.[STACK_LABEL] === undefined) return false;
-  if (existing?.Options === undefined && earlier.some((mount) => equalCanonical(mount, wanted))) return false;
+  if (existing?.Options === undefined && earlier.some((mount) => equalCanonical(mount, desired))) return false;
   const withoutTag = (driver: string) => driver.replace(/:latest$/, '');
   if (Name !== undefined && withoutTag(Name) !== withoutTag(existing?.Name ?? 'local')) return true;
   return Options !== undefined && !equalCanonical(Options, existing?.Options ?? {});
