@@ -1,7 +1,7 @@
 /** Lets `ruche run` use a service of the project that has not been deployed yet. */
 import { type DaemonAddress, fetchApi } from '../client/index.ts';
 import type { Stack, StackService } from '../compose/index.ts';
-import { isPlaceholder, placeholderOf, type Service, STACK_LABEL } from '../model/index.ts';
+import { imageReferenceOf, isPlaceholder, placeholderOf, type Service, STACK_LABEL } from '../model/index.ts';
 import type { ConnectionOptions } from './connection.ts';
 import { cliError } from './errors.ts';
 import { printNote } from './output.ts';
@@ -16,7 +16,7 @@ export interface SetupFlags extends ConnectionOptions {
 
 /**
  * Deploys a service of the project in the working directory without tasks, together with the dependencies that the cluster lacks.
- * It changes no service that has been deployed in earnest, and does nothing if the service is one of those.
+ * It changes no other service, and does nothing if the service has been deployed in earnest.
  *
  * @param name The full name of the service.
  * @throws {RucheError} The errors of `ruche deploy`, or `run-aborted` if the deployment fails.
@@ -39,33 +39,36 @@ export async function setUpService(daemon: DaemonAddress, name: string, flags: S
   const isWanted = (dependency: string) => flags.deps && !deployed.has(project.services.get(dependency));
   const profile = project.profileOf(key);
   const { deploy } = await import('./deploy.ts');
-  const { namesResultOf } = await import('../compose/index.ts');
-  // A deployed service whose image another one names would otherwise be selected with it, and be released from this directory.
-  const withOwnBuilds = (stack: Stack): Stack => {
-    const builders = stack.services.filter(({ spec }) => deployed.has(spec.Name));
-    const services = stack.services.map((service) => {
-      const builder = builders.find(({ build }) => build !== undefined && namesResultOf(service, build));
-      if (service.build !== undefined || builder?.build === undefined) return service;
-      return { ...service, build: builder.build, pullPolicy: 'build' };
-    });
-    return { ...stack, services };
-  };
   await deploy([key], {
     ...flags,
     profile: profile === undefined ? undefined : [profile],
     ingress: false,
     usesStderr: true,
     isAgreed: deployed.size === 0,
-    adapt: (stack) => withPlaceholder(withOwnBuilds(stack), key, isWanted),
+    adapt: (stack) => asSetup(stack, key, isWanted),
   });
   if (process.exitCode) throw cliError('run-aborted', { reason: `${key} could not be set up` });
 }
 
-function withPlaceholder(stack: Stack, key: string, isWanted: (dependency: string) => boolean): Stack {
-  const adapt = (service: StackService): StackService => ({
-    ...service,
-    spec: service.key === key ? placeholderOf(service.spec) : service.spec,
-    dependsOn: service.dependsOn.filter((dependency) => isWanted(dependency.service)),
+/** Rewrites a project so that a deployment of `key` writes only its placeholder and the dependencies that are wanted. */
+function asSetup(stack: Stack, key: string, isWanted: (dependency: string) => boolean): Stack {
+  const wantedBy = ({ dependsOn }: StackService) => dependsOn.filter(({ service }) => isWanted(service));
+  const written = new Set([key]);
+  // Each service follows the services that it depends on.
+  for (const service of stack.services.toReversed())
+    if (written.has(service.key)) for (const dependency of wantedBy(service)) written.add(dependency.service);
+
+  const services = stack.services.map((service): StackService => {
+    if (!written.has(service.key)) return onlyBuildOf(service);
+    const spec = service.key === key ? placeholderOf(service.spec) : service.spec;
+    return { ...service, spec, dependsOn: wantedBy(service) };
   });
-  return { ...stack, services: stack.services.map(adapt) };
+  return { ...stack, services };
+}
+
+/** Another service may run the image of this one, or build on it. It needs nothing else of it. */
+function onlyBuildOf({ spec, directories, absolutePaths, ...service }: StackService): StackService {
+  const { Placement = {} } = spec.TaskTemplate ?? {};
+  const TaskTemplate = { ContainerSpec: { Image: imageReferenceOf(spec) }, Placement };
+  return { ...service, spec: { Name: spec.Name ?? '', TaskTemplate }, dependsOn: [], isBuildOnly: true };
 }

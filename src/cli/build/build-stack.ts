@@ -92,7 +92,7 @@ export async function buildStack(
   checkout: Checkout,
   flags: BuildFlags,
 ): Promise<BuiltStack> {
-  if (stack.services.every(({ build }) => build === undefined)) return { stack };
+  if (stack.services.every(({ build }) => build === undefined)) return { stack: withBuiltImages(stack, new Map()) };
   const { nodes, catalog, builder } = await survey(cluster, stack, flags);
   const targets = await inBuildOrder(targetsOf(stack, nodes));
   const reader = new ContextReader();
@@ -141,14 +141,25 @@ export async function buildStack(
     process.off('SIGINT', interrupt);
   }
   if (needed.length > 0) await checkout.recheckSource();
-  const services = stack.services.map((service) => withTag(service, tags.get(service.key)));
+  const built = withBuiltImages(stack, tags);
   if (needed.length > 0 && !(await isPartOfCluster(builder, nodes)))
-    return { stack: { ...stack, services }, nameImages: () => nameImages(builder, images, signal) };
+    return { stack: built, nameImages: () => nameImages(builder, images, signal) };
   if (needed.some(({ target }) => target.services.some(({ build }) => build?.tags?.length)))
     report(
       `Warning: "tags" is not applied, because all stacks share the names on a node. Use "${COMMAND.dockerTag}" to share an image.`,
     );
-  return { stack: { ...stack, services } };
+  return { stack: built };
+}
+
+/** @param tags The tag of each built image, by the key of its service. */
+function withBuiltImages(stack: Stack, tags: ReadonlyMap<string, string>): Stack {
+  const services = stack.services.filter(isSent).map((service) => withTag(service, tags.get(service.key)));
+  const kept = stack.services.filter((service) => !isSent(service)).map(({ spec }) => spec.Name ?? '');
+  return { ...stack, services, ...(kept.length > 0 && { unselected: [...(stack.unselected ?? []), ...kept] }) };
+}
+
+function isSent({ isBuildOnly }: StackService): boolean {
+  return !isBuildOnly;
 }
 
 /** Sends the first requests of a build together, because each one costs a round trip. A refusal is reported before any other error. */
@@ -277,8 +288,9 @@ async function recordBuild(
   missingFromBase: readonly string[],
 ): Promise<void> {
   const { action, target, inputs } = decision;
+  const services = target.services.filter(isSent);
   if (action === 'keep') {
-    for (const { spec } of target.services) checkout.keepImage(spec.Name ?? '');
+    for (const { spec } of services) checkout.keepImage(spec.Name ?? '');
     return;
   }
   // The tag of a kept base does not describe a copy with missing files. A checkout that has them must build this image again.
@@ -286,7 +298,7 @@ async function recordBuild(
   // If a file has changed or vanished during the build, it is unknown which version the image has.
   const isKnown = isComparable && (await hasSameFiles(checkout, reader, target, inputs).catch(() => false));
   const record = isKnown ? recordOf(target, inputs, tags) : ignoredFilesRecord(inputs?.context);
-  for (const service of target.services)
+  for (const service of services)
     checkout.builds.set(service.spec.Name ?? '', { ...record, Image: taggedImageOf(service, tag) });
 }
 
@@ -348,7 +360,8 @@ async function withEarlierResults(
  */
 async function checkDeployable(cluster: DaemonAddress, stack: Stack): Promise<void> {
   const query = { 'dry-run': true, 'check-only': true };
-  const request = v1('POST /stacks/{name}/deploy', { name: stack.name, query, body: stackRequestOf(stack) });
+  const body = stackRequestOf(withBuiltImages(stack, new Map()));
+  const request = v1('POST /stacks/{name}/deploy', { name: stack.name, query, body });
   const response = await callApi(cluster, request, { isRepeatable: true });
   if (response.ok) return;
   const isDenied = response.status === 403;

@@ -44,6 +44,8 @@ export interface StackService {
   readonly spec: ServiceSpec;
   readonly dependsOn: readonly StackDependency[];
   readonly build?: StackBuild;
+  /** Set if the deployment builds its image for other services, but leaves the service itself as it is. */
+  readonly isBuildOnly?: true;
   /** The directories of the project that it mounts. The client adds their files to the spec. */
   readonly directories?: readonly StackDirectory[];
   readonly absolutePaths?: readonly AbsoluteDataPath[];

@@ -168,14 +168,19 @@ test('a tool in a profile releases nothing, and is in the way of neither variabl
     environment: ['COLOR=$COLOR'],
   };
   const tool = { image: 'tools-app', profiles: ['tools'], volumes: ['cache:/cache'] };
-  const file = { name: 'tools', services: { web: withShortMonitor(web), tool }, volumes: { cache: {} } };
+  const derived = { build: { dockerfile_inline: 'FROM tools-app\nRUN cp /version /base' }, profiles: ['more'] };
+  const file = { name: 'tools', services: { web: withShortMonitor(web), tool, derived }, volumes: { cache: {} } };
   await mkdir(join(directory, 'tools'));
   await writeFile(join(directory, 'tools/compose.yaml'), JSON.stringify(file));
   await writeFile(join(directory, 'tools/Dockerfile'), 'FROM busybox\nCOPY version /\n');
   const inProject = (line: string) => ok(`cd ../tools; ${line}`, asRoot());
-  await inProject('ruche env set COLOR=a; for v in 1 2; do echo $v > version; ruche deploy --yes; done');
+  await inProject('ruche env set COLOR=a');
+  expect(await inProject('echo 0 > version; ruche run derived cat /base')).toBe('0');
+  expect(await inProject("docker service ls --filter name=tools --format '{{.Name}}'")).toBe('tools_derived');
+  await inProject('for v in 1 2; do echo $v > version; ruche deploy --yes; done');
 
   expect(await inProject("echo 3 > version; ruche run --yes tool sh -c 'tee /cache/kept < /version'")).toBe('3');
+  expect(await inProject('ruche run --yes derived cat /base')).toBe('3');
   expect(await inProject('ruche exec web cat /version')).toBe('2');
 
   await inProject('ruche env set --deploy --yes COLOR=b');
