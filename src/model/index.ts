@@ -1107,6 +1107,7 @@ export {
   serviceActions,
   stackId,
   stackOperationId,
+  type UnprovenService,
 } from './stack/stack.ts';
 export {
   MAX_STORED_PROJECT_BYTES,

@@ -123,6 +123,17 @@ export interface ServiceProgress {
   readonly Baseline?: ReleaseBaseline;
 }
 
+/** A service of a failed release, which no later deployment has shown to work. */
+export interface UnprovenService {
+  readonly Name: string;
+  /** Set if a failed release has written it. */
+  readonly IsChanged?: true;
+  /** What worked before that release. */
+  readonly Baseline?: ReleaseBaseline;
+  /** Set if the present deployment does not examine it, so that it stays unproven in any case. */
+  readonly IsLeftOut?: true;
+}
+
 /** The state machine of a stack's newest revision. See docs/design/deployments.md. */
 export interface Deployment {
   /** A rollback starts again with `rollout`. So does the check of the services that remain after a removal. */
@@ -133,6 +144,8 @@ export interface Deployment {
   readonly Rollback?: readonly ServiceProgress[];
   /** The services that an earlier failed release has changed, and this one has not. An automatic rollback skips them. */
   readonly Leftovers?: readonly string[];
+  /** What an earlier failed release had left in place when this deployment started. */
+  readonly Unproven?: readonly UnprovenService[];
   /** How long the deployment may make no progress, in milliseconds. */
   readonly TimeoutMs: number;
   /** The store time of the last progress. It is absent while the deadline is suspended. */

@@ -4,7 +4,7 @@
 import { describe, expect, test } from 'vitest';
 import { routed } from '../../../../../test/support/control/route-world.ts';
 import { SiteWorld } from '../../../../../test/support/control/site-world.ts';
-import { job, service } from '../../../../../test/support/control/stack-world.ts';
+import { job, placeholder, service } from '../../../../../test/support/control/stack-world.ts';
 import type { ServiceSpec } from '../../../../model/index.ts';
 import { releaseCheckOf } from '../../../replicas/tasks/index.ts';
 
@@ -381,6 +381,24 @@ describe('a release that has replaced the old task, and responds with errors', (
       RollbackTo: 1,
       Notes: [expect.stringContaining('"ruche rollback shop 1"')],
     });
+  });
+
+  test('fails again after deployments that leave it alone, and does not fail those', () => {
+    const world = failing();
+    world.finish();
+    world.agents.setBehavior('bad:2', { respond: () => 500 });
+    const others = [service('worker', 'worker:1')];
+    const setUp = (round: number) =>
+      world.deploy([placeholder('tool', { Labels: { round: `${round}` } })], { Partial: true });
+    expect(world.deploy(others, { Partial: true }).State).toBe('succeeded');
+    for (const [round, image] of ['bad:1', 'bad:1', 'bad:2', 'bad:2'].entries()) {
+      expect(setUp(round).State).toBe('succeeded');
+      expect(world.deploy([web(image, STOP_FIRST), ...others]).State).not.toBe('succeeded');
+      expect(world.deploy([web(image, STOP_FIRST), ...others]).State).not.toBe('succeeded');
+    }
+    const { Number: fix, State } = world.deploy([web('web:2', STOP_FIRST), ...others]);
+    expect(State).toBe('succeeded');
+    expect(world.deploy([web('web:2', STOP_FIRST), ...others]).Number).toBe(fix);
   });
 
   test('fails again if it is repeated, unless the comparison is turned off', () => {

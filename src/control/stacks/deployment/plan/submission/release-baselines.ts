@@ -18,7 +18,7 @@ import type { Examinations } from '../../comparison/examine.ts';
 import type { ServiceChange } from '../../revisions/compare.ts';
 import { contentOf, latestRecord, nameOfSpec } from '../../revisions/lookup.ts';
 import type { ProposedRevision } from '../proposed-revision.ts';
-import { hasFailed } from '../rollback/fallback.ts';
+import { unprovenServices } from './unproven-services.ts';
 
 /** The keys of the maps are the names of services. */
 interface PlannedComparison {
@@ -90,21 +90,15 @@ export function planComparison(
   return { baselines, checks: describeChecks(compared), warnings };
 }
 
-/**
- * Returns the baselines of the stack's last deployment, if that has failed and is still in place. Its damage does not
- * count as "already broken", so neither a repetition nor a fix that does not work can succeed.
- */
+/** Returns the baselines of a failed release that is still in place, so that neither a repetition nor a fix that does not work can succeed. */
 function lastGoodRelease(
-  { view, kept }: Pick<ProposedRevision, 'view' | 'kept'>,
+  proposed: Pick<ProposedRevision, 'view' | 'origin' | 'kept'>,
   stored: StoredStack | undefined,
 ): LastGoodRelease | undefined {
-  if (stored === undefined || !hasFailed(stored)) return undefined;
-  const { Services } = stored.Deployment;
-  // A partial deployment is not blamed for a failed release of which it leaves a part alone.
-  const leavesRemains = Services.some(({ Name, Action }) => Action !== 'none' && kept?.has(Name));
-  const inherited = Services.filter(({ Name }) => !(leavesRemains && kept?.has(Name)));
+  const inherited = unprovenServices(proposed, stored).filter(({ IsLeftOut }) => !IsLeftOut);
+  if (stored === undefined || inherited.length === 0) return undefined;
   const baselines = new Map(inherited.map(({ Name, Baseline }) => [Name, Baseline]));
-  const observations = contentOf(view, stored, latestRecord(stored).Number).Services.flatMap(({ Spec }) => {
+  const observations = contentOf(proposed.view, stored, latestRecord(stored).Number).Services.flatMap(({ Spec }) => {
     const service = nameOfSpec(Spec);
     return entryPointsOf(Spec, []).flatMap((entryPoint) => {
       const results = baselines.get(service)?.EntryPoints.find(({ Name }) => Name === entryPoint.name);

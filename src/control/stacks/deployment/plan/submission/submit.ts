@@ -38,14 +38,7 @@ import { outageWarnings } from '../effects/outage-warnings.ts';
 import type { PlanInputs, PlanRequest } from '../inputs.ts';
 import { planRegrouping } from '../placement/regrouping.ts';
 import type { ProposedRevision } from '../proposed-revision.ts';
-import {
-  chooseFallback,
-  findLeftovers,
-  hasFailed,
-  isStackReady,
-  touchedData,
-  withAdoptedData,
-} from '../rollback/fallback.ts';
+import { chooseFallback, findLeftovers, isStackReady, touchedData, withAdoptedData } from '../rollback/fallback.ts';
 import { convertedDataWarnings, missingImageRefusals, repeatedRunQuestions } from '../rollback/rollback-warnings.ts';
 import { dataStopsOf, freeSpaceNotes, planData } from '../volumes/data-steps.ts';
 import { planDatabases } from '../volumes/database-files.ts';
@@ -58,6 +51,7 @@ import { oneThenAllServices, planComparison } from './release-baselines.ts';
 import { blockedUpdateWarnings } from './replace-blocked-deployment.ts';
 import { expiredRecords, keptJobResults, newRevisions, revisionCreation } from './revision-history.ts';
 import { hasSameRecord } from './same-record.ts';
+import { hasNothingToProve, unprovenServices } from './unproven-services.ts';
 
 export interface Submission {
   readonly changes: readonly ServiceChange[];
@@ -132,7 +126,8 @@ export function decideSubmission(
   const adoptsData = tracksData && stored !== undefined && servicesWithUntrackedData(view, stored).length > 0;
   // A preview always gets a new revision, because every deployment of it postpones its expiry.
   const needsRevision = adoptsData || startsWithData(proposed, volumeSteps) || previews.Preview !== undefined;
-  const mayBeUnchanged = stored !== undefined && !hasFailed(stored) && !needsRevision;
+  const Unproven = unprovenServices(proposed, stored);
+  const mayBeUnchanged = hasNothingToProve(stored, Unproven) && !needsRevision;
   if (mayBeUnchanged && fallback?.number !== undefined && isAlreadyRunning(proposed, changes, fallback.content, now))
     return {
       submission: { changes, revision: fallback.number },
@@ -191,6 +186,7 @@ export function decideSubmission(
       ...data.deployment,
       ...(Upgrades.length > 0 && { Upgrades }),
       ...(Leftovers.length > 0 && { Leftovers }),
+      ...(Unproven.length > 0 && { Unproven }),
       ...volumeFields(request, volumeSteps),
     },
     ...(TracksDataSince !== undefined && { TracksDataSince }),
