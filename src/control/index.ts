@@ -31,6 +31,7 @@ export {
   releaseAt,
   runningRelease,
   servicesForExec,
+  stackEviction,
 } from './cluster/clones/index.ts';
 export {
   type CopyReport,
@@ -461,7 +462,7 @@ export {
 } from './stacks/deployment/index.ts';
 export { hasDockerEngine } from './stacks/deployment/plan/placement/engine-names.ts';
 export { stackOf, stackOfTask } from './stacks/deployment/stack-of.ts';
-export { type PreviewBudget, previewDiskBudgets, previewEviction } from './stacks/previews/eviction.ts';
+export { type PreviewBudget, previewDiskBudgets } from './stacks/previews/eviction.ts';
 export { previewRemovalJob } from './stacks/previews/removal-job.ts';
 export { findRunTask, runCreation, runRenewal, runStart } from './stacks/run/index.ts';
 export { hasHiddenContainers, visibleView, withoutHiddenNames } from './stacks/visibility/visible-view.ts';

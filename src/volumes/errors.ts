@@ -4,6 +4,7 @@ import { quoteCommand } from '../model/index.ts';
 export const volumeDataError = defineErrors({
   /** The operation has changed nothing, and it would fail again. */
   'volume-operation-refused': { kind: 'conflict', message: ({ reason }: { reason: string }) => reason },
+  'volume-operation-out-of-space': { kind: 'conflict', message: ({ reason }: { reason: string }) => reason },
   'volume-operation-failed': { kind: 'internal', message: ({ reason }: { reason: string }) => reason },
   'volume-operation-nested-subvolume': { kind: 'conflict', message: ({ reason }: { reason: string }) => reason },
   'volume-writers-changed': {
@@ -81,6 +82,11 @@ export const volumeDataError = defineErrors({
 
 export const refused = (reason: string) => volumeDataError('volume-operation-refused', { reason });
 export const failed = (reason: string) => volumeDataError('volume-operation-failed', { reason });
+
+/** The error of a node that refuses or stops a write, because its disk or its pool cannot spare the space. */
+export const outOfSpace = (reason: string) => volumeDataError('volume-operation-out-of-space', { reason });
+export const isOutOfSpace = (error: unknown): boolean =>
+  error instanceof RucheError && error.code === 'volume-operation-out-of-space';
 
 /** The error of a snapshot that would omit the files of a nested btrfs subvolume. Backups and exports can work around it. */
 export const nestedSubvolume = (reason: string) => volumeDataError('volume-operation-nested-subvolume', { reason });

@@ -159,9 +159,10 @@ export function operationRunner(
       return 'refusal' in response ? response : { KeptVolumes: response.keptVolumes };
     },
     async load({ ID: operationId, Spec, ContainerID: containerId }, signal) {
-      const { Snapshot, Command: command } = sourceAs('dump', { Spec });
+      const { Snapshot, Command: command, IsInPlace } = sourceAs('dump', { Spec });
       await manager().update((view) => loadStart(view, operationId), signal);
-      const request = { operationId, containerId, command, volumes: Spec.Volumes.map(({ Volume }) => Volume) };
+      const volumes = Spec.Volumes.map(({ Volume }) => Volume);
+      const request = { operationId, containerId, command, volumes, ...(IsInPlace && { sizeBytes: Snapshot.SizeBytes }) };
       // A database takes no input while it builds an index, so a stall cannot be detected. Only the job's deadline
       // applies here.
       const ended = new AbortController();

@@ -148,6 +148,8 @@ export interface VolumeOperation extends Meta {
     readonly PhaseStartedAt?: Instant;
     /** Why the operation has failed, or why its current phase is being repeated. */
     readonly Error?: string;
+    /** The operation has failed, or is reverting, because the target cannot spare the disk space for the data. */
+    readonly IsOutOfSpace?: true;
     /** What the current attempt has transferred, and about how much it will. */
     readonly ProgressBytes?: number;
     readonly TotalBytes?: number;

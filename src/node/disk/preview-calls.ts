@@ -1,6 +1,6 @@
 /** The calls between a node that limits the disk space of previews and the managers. */
 import { isRetryable, type Random } from '../../base/index.ts';
-import { type PreviewBudget, previewDiskBudgets, previewEviction } from '../../control/index.ts';
+import { type PreviewBudget, previewDiskBudgets, stackEviction } from '../../control/index.ts';
 import type { Manager } from '../../manager/index.ts';
 import type { NodeId } from '../../model/index.ts';
 import { replicationError } from '../../replication/index.ts';
@@ -66,7 +66,7 @@ export function connectPreviewCalls(connections: PreviewConnections, nodeId: Nod
 async function commitEviction(manager: Manager, stack: string, nodeId: NodeId, random: Random, signal: AbortSignal) {
   await manager.readBarrier(signal);
   for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt++) {
-    const transaction = previewEviction(manager.view(), stack, nodeId, { now: manager.storeNow(), random });
+    const transaction = stackEviction(manager.view(), stack, nodeId, { now: manager.storeNow(), random });
     if (transaction === undefined || (await manager.update(() => transaction, signal)).applied) return;
   }
   throw storeError('concurrent-update', { object: 'the stack' });

@@ -8,7 +8,7 @@ import { failed, refused } from '../errors.ts';
 import { resultOf } from '../streams.ts';
 import type { LoadRequest } from '../transport/operations.ts';
 import { type HostEngines, requireDirectory } from './directories.ts';
-import { type SpaceLimits, watchSpace } from './space.ts';
+import { requireSpace, type SpaceLimits, watchSpace } from './space.ts';
 import { syncFileSystem } from './staging.ts';
 
 const MAX_STDERR_CHARACTERS = 400;
@@ -110,7 +110,7 @@ export async function load(
 export async function loadUnflushed(
   engines: HostEngines,
   limits: SpaceLimits,
-  { containerId, command, volumes }: Omit<LoadRequest, 'operationId'>,
+  { containerId, command, volumes, sizeBytes }: Omit<LoadRequest, 'operationId'>,
   input: AsyncIterable<Uint8Array>,
   signal: AbortSignal,
 ): Promise<string> {
@@ -119,6 +119,7 @@ export async function loadUnflushed(
   // system.
   const [directory] = await Array.fromAsync(volumes, (volume) => requireDirectory(engines, volume, signal));
   if (directory === undefined) throw refused('a dump needs a volume');
+  if (sizeBytes !== undefined) await requireSpace(limits, directory, sizeBytes);
   const inputFailed = new AbortController();
   using space = watchSpace(limits, directory, AbortSignal.any([signal, inputFailed.signal]));
   let hasInputEnded = false;
@@ -134,7 +135,11 @@ export async function loadUnflushed(
   const frames = engines.volumes.exec(container.Id, { Cmd: wrapped('load', command) }, space.signal, guardedInput());
   // If the command was aborted for lack of space, report that instead of the engine's error, which is only its effect.
   const { code, stderr } = await awaitExit(frames).finally(() => space.signal.throwIfAborted());
-  if (code !== 0) throw failed(commandFailure('restore', [String(code)], stderr.trim()));
+  if (code !== 0) {
+    // A small disk can fill up between two checks, and the command then fails first.
+    await requireSpace(limits, directory);
+    throw failed(commandFailure('restore', [String(code)], stderr.trim()));
+  }
   if (!hasInputEnded) throw failed('the restore command has ended before the end of the dump');
   return directory;
 }

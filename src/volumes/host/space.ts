@@ -4,7 +4,7 @@
  */
 import { type Clock, formatBytes } from '../../base/index.ts';
 import { type DiskThresholds, findShortage, measureDisk } from '../../os/index.ts';
-import { refused } from '../errors.ts';
+import { outOfSpace } from '../errors.ts';
 import { isPooled } from '../pool/pooled-data.ts';
 import type { VolumePool } from '../pool/volume-pool.ts';
 import { watchWhile } from '../streams.ts';
@@ -21,7 +21,7 @@ export interface SpaceLimits {
   readonly pool?: VolumePool;
 }
 
-/** @throws {RucheError} `volume-operation-refused` if the file system of a directory cannot spare `sizeBytes` more. */
+/** @throws {RucheError} `volume-operation-out-of-space` if the file system of a directory cannot spare `sizeBytes` more. */
 export async function requireSpace({ thresholds, pool }: SpaceLimits, directory: string, sizeBytes = 0): Promise<void> {
   if (pool !== undefined && (await isPooled(directory))) return await pool.requireSpace(Math.max(0, sizeBytes));
   const usage = await measureDisk(directory);
@@ -29,10 +29,10 @@ export async function requireSpace({ thresholds, pool }: SpaceLimits, directory:
   const shortage = freeBytes < 0 ? 'space' : findShortage({ ...usage, freeBytes }, thresholds, false);
   if (shortage === undefined) return;
   if (shortage === 'space' && sizeBytes > 0)
-    throw refused(
+    throw outOfSpace(
       `the data needs ${formatBytes(sizeBytes)}, but only ${formatBytes(usage.freeBytes)} are free, and the node must stay out of disk pressure`,
     );
-  throw refused(`the disk is almost out of ${shortage}, so the copy was stopped`);
+  throw outOfSpace(`the disk is almost out of ${shortage}, so the copy was stopped`);
 }
 
 /** Returns a signal that also aborts once `requireSpace` fails. The checks end with the signal, or when the result is disposed of. */

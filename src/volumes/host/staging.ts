@@ -85,7 +85,13 @@ export async function stage(
 ): Promise<void> {
   const directory = await createStaged(engines, limits, staging, signal);
   using space = watchSpace(limits, directory, signal);
-  await unpack(directory, input, space.signal);
+  try {
+    await unpack(directory, input, space.signal);
+  } catch (error) {
+    // A small disk can fill up between two checks, and tar then fails first.
+    await requireSpace(limits, directory);
+    throw error;
+  }
   await syncFileSystem(directory, signal);
 }
 

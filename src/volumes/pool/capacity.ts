@@ -1,7 +1,7 @@
 /** Measures the free space of a volume pool, and grows and shrinks its file. See docs/design/snapshots.md#space. */
 import { type Clock, formatBytes, type Log, messageOf } from '../../base/index.ts';
 import { type DiskThresholds, measureDisk, type ReclaimSpace, spareBytes } from '../../os/index.ts';
-import { refused } from '../errors.ts';
+import { outOfSpace } from '../errors.ts';
 import { measurePendingBytes } from './btrfs.ts';
 import type { LoopFile } from './loop-file.ts';
 
@@ -97,7 +97,7 @@ export class PoolCapacity {
     return Math.max(0, roundDown((await this.#measureHost(reserveShare)).spareBytes));
   }
 
-  /** @throws {RucheError} `volume-operation-refused` if the host has no space for a pool with `dataBytes`. */
+  /** @throws {RucheError} `volume-operation-out-of-space` if the host has no space for a pool with `dataBytes`. */
   async create(file: LoopFile, dataBytes: number): Promise<void> {
     const sizeBytes = roundUp(dataBytes + MIN_HEADROOMS * this.headroomBytes(0));
     if (sizeBytes > (await this.hostSpareBytes(0))) throw lackOfSpace(sizeBytes);
@@ -226,6 +226,6 @@ const roundUp = (bytes: number) => Math.ceil(bytes / SIZE_UNIT_BYTES) * SIZE_UNI
 const roundDown = (bytes: number) => Math.floor(bytes / SIZE_UNIT_BYTES) * SIZE_UNIT_BYTES;
 
 export const lackOfSpace = (bytes: number) =>
-  refused(
+  outOfSpace(
     `the volume pool needs ${formatBytes(bytes)} more, which its disk cannot spare; free up space, or enlarge the disk`,
   );

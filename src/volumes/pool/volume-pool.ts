@@ -199,7 +199,7 @@ export class VolumePool {
   /**
    * Creates or grows the pool, so that it can take `sizeBytes` more. It deletes no snapshots, because that size comes from an untrusted source.
    *
-   * @throws {RucheError} `volume-operation-refused` if there is not enough space.
+   * @throws {RucheError} `volume-operation-out-of-space` if there is not enough space.
    */
   requireSpace(sizeBytes: number): Promise<void> {
     return this.#lock.run(async () => {
@@ -225,7 +225,7 @@ export class VolumePool {
    * Creates or grows the pool, so that it can take a copy of another node's data without deleting its own snapshots.
    * Returns how many bytes it can take.
    *
-   * @throws {RucheError} `volume-operation-refused` if there is not enough space.
+   * @throws {RucheError} `volume-operation-out-of-space` if there is not enough space.
    */
   async requireSpareSpace(sizeBytes: number): Promise<number> {
     await this.requireSpace(0);
@@ -237,7 +237,7 @@ export class VolumePool {
   /**
    * Returns how many bytes the pool can take while it keeps its headroom, its history and the host's reserve.
    *
-   * @throws {RucheError} `volume-operation-refused` if that is less than `sizeBytes`.
+   * @throws {RucheError} `volume-operation-out-of-space` if that is less than `sizeBytes`.
    */
   async measureSpareSpace(sizeBytes: number): Promise<number> {
     // Leave a margin, so that an incoming transfer is aborted before the pool deletes old snapshots to make room.

@@ -55,6 +55,8 @@ export interface LoadRequest {
   readonly command: string;
   /** The volumes that the command fills. */
   readonly volumes: readonly VolumeReference[];
+  /** The space that the node must be able to spare, unless it has checked that when it staged the volumes. */
+  readonly sizeBytes?: number;
 }
 
 export interface RevertRequest {

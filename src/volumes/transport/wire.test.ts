@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { expect, onTestFinished, test } from 'vitest';
-import { nestedSubvolume } from '../errors.ts';
+import { nestedSubvolume, outOfSpace } from '../errors.ts';
 import { resultOf } from '../streams.ts';
 import type { RunOperation } from './operations.ts';
 import { callOperation, serveOperation } from './wire.ts';
@@ -44,6 +44,11 @@ test("fails after partial output, with the node's message but without its contro
 test('keeps the code of the error after which a backup continues without a snapshot', async () => {
   const output = await call(serving(() => chunks(nestedSubvolume('replace it'))));
   await expect(resultOf(output)).rejects.toMatchObject({ code: 'volume-operation-nested-subvolume' });
+});
+
+test('keeps the code of a lack of space', async () => {
+  const output = await call(serving(() => chunks(outOfSpace('the disk is full'))));
+  await expect(resultOf(output)).rejects.toMatchObject({ code: 'volume-operation-out-of-space' });
 });
 
 test.each([

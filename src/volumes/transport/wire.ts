@@ -8,7 +8,7 @@
 import type { Duplex } from 'node:stream';
 import { FRAME_HEADER_BYTES, FrameParser, messageOf } from '../../base/index.ts';
 import { nodeReason, parseNodeJson } from '../../rpc/index.ts';
-import { failed, isNestedSubvolume, nestedSubvolume } from '../errors.ts';
+import { failed, isNestedSubvolume, isOutOfSpace, nestedSubvolume, outOfSpace } from '../errors.ts';
 import type { NodeRequest, OperationStream, RunOperation } from './operations.ts';
 
 const FRAME = { data: 1, message: 2 } as const;
@@ -46,6 +46,7 @@ export async function serveOperation(connection: Duplex, run: RunOperation): Pro
   const response = await respond().catch((error: unknown) => ({
     error: messageOf(error),
     ...(isNestedSubvolume(error) && { isNestedSubvolume: true }),
+    ...(isOutOfSpace(error) && { isOutOfSpace: true }),
   }));
   await writeMessage(connection, response).catch((error: Error) => connection.destroy(error));
   await closed;
@@ -55,8 +56,8 @@ export async function serveOperation(connection: Duplex, run: RunOperation): Pro
  * Requests one operation, and closes the connection when it has ended.
  *
  * @param onLost Makes the error for a connection that has failed.
- * @throws {RucheError} `volume-operation-failed` or `volume-operation-nested-subvolume`, with the node's message. An
- *   error of `input` is rethrown.
+ * @throws {RucheError} `volume-operation-failed`, `volume-operation-out-of-space` or
+ *   `volume-operation-nested-subvolume`, with the node's message. An error of `input` is rethrown.
  */
 export async function* callOperation(
   connection: Duplex,
@@ -102,6 +103,7 @@ export async function* callOperation(
   }
   if ('result' in response) return response.result;
   const reason = nodeReason('error' in response && response.error, MAX_ERROR_CHARACTERS);
+  if ('isOutOfSpace' in response) throw outOfSpace(reason);
   throw 'isNestedSubvolume' in response ? nestedSubvolume(reason) : failed(reason);
 }
 

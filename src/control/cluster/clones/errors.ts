@@ -8,6 +8,9 @@ const cloneError = defineErrors({
 
 export const cloneImpossible = (reason: Explanation) => cloneError('clone-impossible', { reason });
 
+/** Returns the reason of a clone that lacks memory or disk space. */
+export const doesNotFit = (cause: string): string => `the clone does not fit: ${cause}`;
+
 /** Fails a drill. Any other error while it is planned is no evidence against the backup, and leaves it inconclusive. */
 export const backupUnusable = (reason: Explanation) => cloneError('backup-unusable', { reason });
 

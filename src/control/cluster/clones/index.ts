@@ -6,6 +6,7 @@ export { buildsOf, findRehearsedBuild } from './builds.ts';
 export { DRILL_LABEL, drillScheduleLoop, drillStateOf } from './drill-schedule.ts';
 export { rehearsalCheckJob } from './entry-point-job.ts';
 export { cloneImpossible } from './errors.ts';
+export { stackEviction } from './eviction.ts';
 export { type CloneIo, cloneAdmissionJob, drillCheckJob } from './jobs.ts';
 export { cloneLoop } from './loop.ts';
 export {

@@ -123,7 +123,7 @@ function describeLoss(node: Node | undefined): string | undefined {
   return isLeaving ? `its node ${nameOf('node', node)} is being drained or shut down` : undefined;
 }
 
-/** A user can remove the stack of a clone, and so can a node that is short of disk space. */
+/** A user can remove the stack of a clone. */
 function findRemoval(stack: StoredStack | undefined): string | undefined {
   if (stack !== undefined && !isRemoved(stack)) return undefined;
   const user = stack && latestRecord(stack).User;

@@ -19,7 +19,7 @@ import {
 import type { View } from '../../../store/index.ts';
 import { constraintsOf } from '../../replicas/tasks/index.ts';
 import type { TaskUsage } from '../../services/autoscale/index.ts';
-import { cloneImpossible } from './errors.ts';
+import { cloneImpossible, doesNotFit } from './errors.ts';
 import { dataVolumesOf } from './seal.ts';
 import { nameOfService } from './selection.ts';
 
@@ -33,9 +33,12 @@ const MAX_OTHER_NODES = 8;
 /** The latest samples, by the ID of their node. */
 type Usage = ReadonlyMap<string, TaskUsage>;
 
+function isActive(node: Node): boolean {
+  return node.Status.State === 'ready' && (node.Spec.Availability ?? 'active') === 'active' && !isShuttingDown(node);
+}
+
 function isUsable(node: Node): boolean {
-  const isActive = node.Status.State === 'ready' && (node.Spec.Availability ?? 'active') === 'active';
-  return isActive && !isShuttingDown(node) && conditionsOf(node).length === 0;
+  return isActive(node) && conditionsOf(node).length === 0;
 }
 
 function runningTasksOf(view: View, service: string): Task[] {
@@ -56,43 +59,63 @@ export function candidateNodes(view: View, { Spec, Status }: Clone): NodeId[] {
 /**
  * Returns the node of each service. Services that share a volume stay together.
  *
- * @throws {RucheError} `clone-impossible` if no node has the memory for some of them.
+ * The disk space only orders the nodes, because a sample may be of another file system than that of the volumes. The
+ * chosen node decides whether the data fits.
+ *
+ * @throws {RucheError} `clone-impossible` if no healthy node has the memory for some of them.
  */
 export function placeClone(view: View, clone: Clone, plan: ClonePlan, usage: Usage): Record<string, NodeId> {
   const nodes = candidateNodes(view, clone).flatMap((id) => view.get('node', id) ?? []);
   const spareBytes = new Map(nodes.map((node) => [node, spareMemoryOf(node, usage)]));
+  const spareDiskBytes = new Map(nodes.map((node) => [node, usage.get(node.ID)?.get(node.ID)?.disk]));
   const snapshots = plan.Stages.flatMap(({ Snapshots }) => Snapshots);
   const placed: Record<string, NodeId> = {};
   for (const group of groupsOf(plan)) {
     const origins = [...new Set(group.map(({ Origin }) => Origin))];
     const neededBytes = origins.reduce((sum, origin) => sum + memoryNeedOf(view, origin, group, usage), 0);
-    const eligible = nodes.filter(
-      (node) => isUsable(node) && group.every(({ Spec }) => matchesConstraints(constraintsOf(Spec.TaskTemplate), node)),
-    );
-    if (eligible.length === 0)
-      throw cloneImpossible(`no active, healthy node can run a copy of ${formatList(origins)}`);
+    const eligible = eligibleNodes(nodes, group, origins);
 
     const volumes = new Set(group.flatMap(({ Spec }) => dataVolumesOf(Spec).map(({ name }) => name)));
-    const isOwn = ({ Volume = '' }: BackupSnapshot) =>
-      volumes.has(nameInCopy(clone.Spec.Name, clone.Spec.Stack, Volume));
-    const sources = snapshots.filter((snapshot) => snapshot.Local !== undefined && isOwn(snapshot));
+    const isOwn = ({ Kind, Service = '', Volume = '' }: BackupSnapshot) =>
+      Kind === 'dump' ? origins.includes(Service) : volumes.has(nameInCopy(clone.Spec.Name, clone.Spec.Stack, Volume));
+    const own = snapshots.filter(isOwn);
+    const sources = own.filter(({ Local }) => Local !== undefined);
+    const dataBytes = own.reduce((sum, { SizeBytes }) => sum + SizeBytes, 0);
     const tasks = origins.flatMap((origin) => runningTasksOf(view, origin));
     // A snapshot is free only on its own node. The node of the original has the image, and the right platform.
     const rankOf = ({ ID }: Node) =>
       2 * sources.filter(({ NodeID }) => NodeID === ID).length + Number(tasks.some(({ NodeID }) => NodeID === ID));
     const spareOf = (node: Node) => spareBytes.get(node) ?? 0;
-    const [node] = eligible.filter((each) => spareOf(each) >= neededBytes).sort((a, b) => rankOf(b) - rankOf(a));
+    // A node without a sample is assumed to have just enough.
+    const diskOf = (node: Node) => spareDiskBytes.get(node) ?? dataBytes;
+    const withMemory = eligible.filter((each) => spareOf(each) >= neededBytes).sort((a, b) => diskOf(b) - diskOf(a));
+    const withDisk = withMemory.filter((each) => dataBytes === 0 || diskOf(each) >= dataBytes);
+    const node = withDisk.sort((a, b) => rankOf(b) - rankOf(a))[0] ?? withMemory[0];
     if (node === undefined) {
       const largest = eligible.reduce((a, b) => (spareOf(b) > spareOf(a) ? b : a));
-      throw cloneImpossible(
-        `a copy of ${formatList(origins)} needs about ${formatBytes(neededBytes)} of memory, and no node can spare more than ${nameOf('node', largest)}, which has ${formatBytes(spareOf(largest))}`,
-      );
+      const need = `a copy of ${formatList(origins)} needs about ${formatBytes(neededBytes)} of memory`;
+      const limit = `no node can spare more than ${nameOf('node', largest)}, which has ${formatBytes(spareOf(largest))}`;
+      throw cloneImpossible(doesNotFit(`${need}, and ${limit}`));
     }
     spareBytes.set(node, spareOf(node) - neededBytes);
+    spareDiskBytes.set(node, diskOf(node) - dataBytes);
     // The members of a replicated database need different nodes, and they load a dump wherever they run.
     for (const service of group) if (!rebuildsVolumes(service.Spec)) placed[nameOfService(service)] = node.ID;
   }
   return placed;
+}
+
+/** @throws {RucheError} `clone-impossible` if no node can run a group. */
+function eligibleNodes(nodes: readonly Node[], group: readonly CloneService[], origins: readonly string[]): Node[] {
+  const allowed = nodes.filter(
+    (node) => isActive(node) && group.every(({ Spec }) => matchesConstraints(constraintsOf(Spec.TaskTemplate), node)),
+  );
+  const eligible = allowed.filter(isUsable);
+  if (eligible.length > 0) return eligible;
+  const subject = `a copy of ${formatList(origins)}`;
+  const full = allowed.find((node) => conditionsOf(node).some(({ Type }) => Type === 'disk-pressure'));
+  if (full === undefined) throw cloneImpossible(`no active, healthy node can run ${subject}`);
+  throw cloneImpossible(doesNotFit(`${nameOf('node', full)} is under disk pressure, and no other node can run ${subject}`));
 }
 
 /** Groups all versions of the services that share volumes. */

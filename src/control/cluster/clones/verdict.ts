@@ -9,6 +9,8 @@ import {
 } from '../../../model/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
 import { assessService, awaitsFailureLog, latestRecord, meetsCondition } from '../../stacks/deployment/index.ts';
+import { listOperations } from '../../volumes/records/index.ts';
+import { doesNotFit } from './errors.ts';
 import { cloneEnd, statusUpdate, withStatus } from './records.ts';
 import { dataVolumesOf } from './seal.ts';
 import { nameOfService } from './selection.ts';
@@ -81,6 +83,10 @@ function concludeFailure(
   { Service, Message }: DeploymentFailure,
   now: Instant,
 ): Transaction | undefined {
+  // A lack of space is no evidence against a backup or a release, and a repetition would not avoid it.
+  const refused = listOperations(view).find(({ Spec, Status }) => Spec.Stack === clone.Spec.Name && Status.IsOutOfSpace);
+  if (refused !== undefined) return cloneEnd(clone, 'inconclusive', doesNotFit(refused.Status.Error ?? Message), now);
+
   const stage = stageOf(clone);
   const culprit = stage.Services.find((service) => nameOfService(service) === Service);
   const { FailureLog } = stack.Deployment;

@@ -1,5 +1,5 @@
 /** The leader's background job that runs the I/O of moves, failovers, restores and conversions, one phase at a time. */
-import { type Instant, isRetryable, unreachable } from '../../../base/index.ts';
+import { type Instant, isRetryable, RucheError, unreachable } from '../../../base/index.ts';
 import { hasOperationEnded, isChangingData, type OperationPhase, type VolumeOperation } from '../../../model/index.ts';
 import type { Commit, Transaction, View } from '../../../store/index.ts';
 import type { JobOutcome, LeaderJob } from '../../runtime/leader-job.ts';
@@ -101,9 +101,17 @@ function recordFailure(
   if (hasOperationEnded(operation)) return undefined;
   const { attempts } = transitionOf(operation);
   const isFinal = attempts !== undefined && (!isRetryable(error) || failures >= attempts);
-  if (isFinal) return phaseFailure(view, operation, error, now);
+  if (isFinal) {
+    const Status = { ...operation.Status, ...(isOutOfSpace(error) && { IsOutOfSpace: true as const }) };
+    return phaseFailure(view, { ...operation, Status }, error, now);
+  }
   const reason = storedError(error);
   return operation.Status.Error === reason ? undefined : statusUpdate(view, operation, { Error: reason }, now);
+}
+
+/** The transport wraps the error of a node in one that names the node. */
+function isOutOfSpace(error: unknown): boolean {
+  return error instanceof RucheError && (error.code === 'volume-operation-out-of-space' || isOutOfSpace(error.cause));
 }
 
 function recordSuccess(

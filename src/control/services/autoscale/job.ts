@@ -19,8 +19,11 @@ import type { LeaderJob } from '../../runtime/leader-job.ts';
 import { putIfUnchanged } from '../../runtime/writes.ts';
 import { nextReplicas, type Observation, recommend, type Usage } from './recommend.ts';
 
-/** The latest usage of the tasks of one node, by task ID. The ID of the node gives what its machine has left. */
-export type TaskUsage = Pick<ReadonlyMap<string, Usage>, 'get'>;
+/**
+ * The latest usage of the tasks of one node, by task ID. The ID of the node gives what its machine has left. Only that
+ * has `disk`, which is about how many bytes its fullest file system can spare.
+ */
+export type TaskUsage = Pick<ReadonlyMap<string, Usage & { readonly disk?: number }>, 'get'>;
 
 /** Returns the latest samples of nodes. A node that does not respond is left out. */
 export type UsageReader = (nodes: readonly NodeId[], signal: AbortSignal) => Promise<ReadonlyMap<string, TaskUsage>>;
