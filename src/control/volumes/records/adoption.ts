@@ -4,16 +4,19 @@
  */
 
 import {
+  desiredReplicas,
   expectedVolumeOf,
   hasBackupSchedule,
   hasStandby,
   type Service,
   STACK_LABEL,
   type Task,
+  type VolumeRecord,
   volumeAffinityOf,
 } from '../../../model/index.ts';
+import type { View } from '../../../store/index.ts';
 import { slotsOf } from '../../replicas/state/index.ts';
-import { isGlobal, replaceTask, type SlotKey, slotKey } from '../../replicas/tasks/index.ts';
+import { isGlobal, isReplicated, replaceTask, type SlotKey, slotKey } from '../../replicas/tasks/index.ts';
 import { isRejectedOn, mountsOfTask, namedAfter } from './mounts.ts';
 import { locateReplica } from './placement.ts';
 import { findVolumeRecord, placeOf, type RecordWrites, recordsOfSlot } from './records.ts';
@@ -52,22 +55,32 @@ export function adoptSlot(writes: RecordWrites, service: Service, key: SlotKey, 
 }
 
 /**
- * Lets a protected service that starts no task claim the unused volumes that its first task would get. A restored stack
- * has such services, because a job that has completed does not run again. Without a claim, the data would get no
- * backups and no standby, and that would prevent the failover of the whole group.
+ * Lets a service that starts no task claim its data. Without a claim, the data would get no snapshots, no backups and no
+ * standby, and that would prevent the failover of the whole group.
  *
- * @param service It must have no task.
+ * @param user A service that has no task, or a run. The data of a run goes to the service that it was started from.
+ * @param written The records that the run has written to.
  */
-export function adoptWithoutTask(writes: RecordWrites, service: Service): void {
+export function adoptWithoutTask(writes: RecordWrites, user: Service, written: readonly VolumeRecord[] = []): void {
   const { view } = writes;
-  const { ID, Spec, Internal } = service;
+  const origin = user.Internal.Run?.Origin;
+  const owner = origin === undefined ? user : view.get('service', origin.ID);
+  if (owner === undefined || isGlobal(owner) || slotsOf(view, owner).desired > 0) return;
+  // A job or a one-shot service may be idle too, but its own tasks claim its data when they run.
+  if (origin !== undefined && (!isReplicated(owner) || desiredReplicas(owner.Spec) > 0)) return;
+  const records = origin === undefined ? findUnusedData(view, owner) : written;
+  writes.settle(slotKey(owner.ID, { kind: 'slot', slot: origin?.Slot ?? 1 }), records);
+}
+
+/**
+ * Returns the unused volumes that the first task of a protected service would get. A restored stack has such volumes,
+ * because a job that has completed does not run again.
+ */
+function findUnusedData(view: View, service: Service): VolumeRecord[] {
+  const { ID, Spec } = service;
   const isProtected = hasStandby(Spec) || hasBackupSchedule(Spec);
-  if (!isProtected || isGlobal(service) || Internal.Run !== undefined || slotsOf(view, service).desired > 0) return;
-  if ([...view.find('volumeRecord', 'service', ID)].length > 0) return;
+  if (!isProtected || [...view.find('volumeRecord', 'service', ID)].length > 0) return [];
   const data = locateReplica(view, service, 1);
-  if (data.kind !== 'node') return;
-  const unused = data.records.filter(
-    ({ Claims, Stack }) => Claims.length === 0 && Stack === Spec.Labels?.[STACK_LABEL],
-  );
-  writes.settle(slotKey(ID, { kind: 'slot', slot: 1 }), unused);
+  if (data.kind !== 'node') return [];
+  return data.records.filter(({ Claims, Stack }) => Claims.length === 0 && Stack === Spec.Labels?.[STACK_LABEL]);
 }

@@ -25,12 +25,11 @@ import {
   newestOf,
   parseSlotKey,
   type SlotKey,
-  slotKey,
   slotKeyOf,
   tasksInSlot,
 } from '../../replicas/tasks/index.ts';
 import type { WriteContext } from '../../runtime/write-context.ts';
-import { adoptSlot } from './adoption.ts';
+import { adoptSlot, adoptWithoutTask } from './adoption.ts';
 import { adoptHostname } from './hostnames.ts';
 import { findVolumeLocations, hasRun } from './locate.ts';
 import { implicitMounts, mountsOfReplica, volumeOriginOf } from './mounts.ts';
@@ -64,16 +63,7 @@ export function updateSlotClaims(writes: RecordWrites, key: SlotKey): void {
   adoptHostname(writes, last, records, isCurrent);
   if (!isCurrent && !records.some((record) => findClaim(record, key)?.IsPending)) return;
   writes.settle(key, records, volumeAffinityOf(service.Spec) === 'none' ? 'surplus' : 'left-behind');
-
-  const originSlot = originSlotOf(view, service);
-  if (originSlot !== undefined) writes.settle(originSlot, records);
-}
-
-/** A service without replicas claims the data of its run. If it never has a task, that data would otherwise get no snapshots or backups. */
-function originSlotOf(view: View, { Internal: { Run } }: Service): SlotKey | undefined {
-  const origin = Run && view.get('service', Run.Origin.ID);
-  if (origin === undefined || !isReplicated(origin) || desiredReplicas(origin.Spec) > 0) return undefined;
-  return slotKey(origin.ID, { kind: 'slot', slot: Run?.Origin.Slot ?? 1 });
+  if (service.Internal.Run !== undefined) adoptWithoutTask(writes, service, records);
 }
 
 /**
