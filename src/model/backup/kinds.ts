@@ -137,7 +137,7 @@ export interface BackupRecord extends Meta {
       readonly CopiesFiles: boolean;
       readonly WithDump?: true;
       readonly AcceptsSize?: true;
-      /** An upgrade or a rollback has rewritten the data, so its size is not compared with the previous backup. */
+      /** An upgrade has rewritten the data, so its size is not compared with the previous backup. */
       readonly FollowsUpgrade?: true;
     };
     /** How much the pending request has read. */

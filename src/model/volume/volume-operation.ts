@@ -107,13 +107,7 @@ export type VolumeSource =
   /** An archive in the backup repository for each volume, in the order of `Spec.Volumes`. */
   | { readonly Kind: 'snapshot'; readonly Snapshots: readonly SnapshotFile[] }
   /** A snapshot in the pool of one node for each volume, in the same order. That node need not be the target. */
-  | {
-      readonly Kind: 'local-snapshot';
-      readonly NodeID: NodeId;
-      readonly SnapshotIDs: readonly string[];
-      /** The services return to their earlier versions together with the data. */
-      readonly UndoesRelease?: true;
-    }
+  | { readonly Kind: 'local-snapshot'; readonly NodeID: NodeId; readonly SnapshotIDs: readonly string[] }
   /** The volumes on the target itself, which enter or leave its pool. */
   | { readonly Kind: 'conversion' }
   /** An archive that a client sends to any manager. */

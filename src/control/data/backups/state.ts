@@ -19,6 +19,7 @@ import {
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import { backupError } from './errors.ts';
+import { replacedDataDueAt } from './replaced-data.ts';
 
 /** The delay before the first retry of a failed backup. It grows quickly, because each attempt may pause tasks. */
 const FIRST_RETRY_MS = 60_000;
@@ -117,7 +118,11 @@ export function backupStateOf(view: View, subject: string): BackupState | undefi
   if (!Number.isFinite(dueAt)) return { ...state, dueAt: undefined, overdueAt: undefined };
   const lastDurationMs = Attempt === undefined ? 0 : Attempt.FinishedAt - Attempt.StartedAt;
   const overdueAt = dueAt + OVERDUE_GRACE_MS + 2 * lastDurationMs;
-  if (service !== undefined || Attempt?.Error !== undefined) return { ...state, dueAt, overdueAt };
+  if (service !== undefined) {
+    const extraAt = replacedDataDueAt(view, service, Attempt?.StartedAt) ?? dueAt;
+    return { ...state, dueAt: Math.min(dueAt, extraAt), overdueAt };
+  }
+  if (Attempt?.Error !== undefined) return { ...state, dueAt, overdueAt };
   if (Attempt === undefined) return { ...state, dueAt: repository.Internal.SetAt, overdueAt };
   const changedAt = lastChangeAt(view);
   if (changedAt <= Attempt.StartedAt) return { ...state, dueAt, overdueAt };

@@ -23,12 +23,7 @@ export function planDataRollback(view: View, stack: string, snapshot: TakenSnaps
   if (new Set(nodeIds).size > 1) throw impossible(`${subject} are no longer on one node`);
   const node = view.get('node', nodeIds[0] ?? '');
   if (node?.Status.State !== 'ready') throw impossible(`the node of ${subject} is not ready`);
-  const source = {
-    Kind: 'local-snapshot',
-    NodeID: snapshot.NodeID,
-    SnapshotIDs: snapshot.IDs,
-    UndoesRelease: true,
-  } as const;
+  const source = { Kind: 'local-snapshot', NodeID: snapshot.NodeID, SnapshotIDs: snapshot.IDs } as const;
   const Time = timeOfDay(view, snapshot.At);
   const volumes = snapshot.Volumes.map(({ Name, RecordID, Generation }) => ({
     name: Name,

@@ -9,7 +9,6 @@ import * as failover from './failover.ts';
 import { whenStopped } from './holds.ts';
 import * as move from './move.ts';
 import * as restore from './restore.ts';
-import { concludeWithBackup } from './rollback-backup.ts';
 import * as start from './start.ts';
 import type { Verdict, VolumeOperationIo } from './steps.ts';
 import * as upgrade from './upgrade.ts';
@@ -98,7 +97,7 @@ const TRANSITIONS: Record<VolumeSource['Kind'], Partial<Record<OperationPhase, T
     stopping: { ...stoppingForFiles, next: 'finishing' },
     finishing: { ...onTarget, io: 'preserve', attempts: 2, next: 'swapping' },
     swapping,
-    starting: { ...startingRestored, conclude: concludeWithBackup },
+    starting: startingRestored,
   },
   upload: {
     // The manager that receives the archive completes this phase. The leader only notices if that manager is gone.

@@ -342,38 +342,21 @@ test('rollback --data waits for an unchanged service that the release has broken
   expect(world.startedImages).toEqual(['db:1', 'worker:1']);
 });
 
-test.each(['before', 'after'])(
-  'rollback --data replaces only a backup of the discarded data: %s the release',
-  (moment) => {
-    const Labels = { 'ruche.volume.snapshots': '1h', 'ruche.backup.schedule': '@yearly' };
-    const world = new DataWorld([db('db:1', { Labels })]);
-    const repository = { Spec: { Location: '/backups', Retention: DEFAULT_RETENTION }, Credentials: { Password: 'x' } };
-    world.apply([repositoryUpdate(world.view, repository, world.clock.now())]);
-    const backUp = () => {
-      const LastBackup = { Location: '/backups', Kind: 'files', At: world.clock.now() } as const;
-      for (const record of [...world.view.list('volumeRecord')])
-        world.apply([putIfUnchanged('volumeRecord', { ...record, LastBackup })]);
-      world.run(2);
-    };
-    backUp();
-    expect(world.deploy([db('db:2', { Labels })]).State).toBe('succeeded');
-    if (moment === 'after') backUp();
-    world.startDataRollback();
-    expect(world.finish().State).toBe('succeeded');
-    world.run(30);
-    world.attempt(operationJob, {});
-    expect(listOperations(world.view)).toMatchObject([{ Status: { Phase: 'complete' } }]);
-    expect(backupStateOf(world.view, world.named('db').ID)?.pendingRequest !== undefined).toBe(moment === 'after');
-  },
-);
-
-test('rollback --data undoes the last release, and not what "ruche run" has set up since', () => {
-  const world = new DataWorld();
-  world.deploy([db('db:2')]);
-  world.deploy([db('db:2'), placeholder('tool')]);
+test('rollback --data replaces the backup of the discarded data', () => {
+  const Labels = { 'ruche.volume.snapshots': '1h', 'ruche.backup.schedule': '@yearly' };
+  const world = new DataWorld([db('db:1', { Labels })]);
+  const repository = { Spec: { Location: '/backups', Retention: DEFAULT_RETENTION }, Credentials: { Password: 'x' } };
+  world.apply([repositoryUpdate(world.view, repository, world.clock.now())]);
+  expect(world.deploy([db('db:2', { Labels })]).State).toBe('succeeded');
+  const LastBackup = { Location: '/backups', Kind: 'files', At: world.clock.now() } as const;
+  for (const record of [...world.view.list('volumeRecord')])
+    world.apply([putIfUnchanged('volumeRecord', { ...record, LastBackup })]);
   world.startDataRollback();
-  expect(world.finish()).toMatchObject({ State: 'succeeded', CopyOf: 1 });
-  expect(world.restored).toEqual(['[db:1]']);
+  expect(world.finish().State).toBe('succeeded');
+  world.run(60);
+  world.attempt(operationJob, {});
+  expect(listOperations(world.view)).toMatchObject([{ Status: { Phase: 'complete' } }]);
+  expect(backupStateOf(world.view, world.named('db').ID)?.dueAt).toBeLessThanOrEqual(world.clock.now());
 });
 
 test('rollback --data skips the data that a failed release has left for its fix', () => {
