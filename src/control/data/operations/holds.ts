@@ -43,13 +43,15 @@ function holdsOf(operation: VolumeOperation): Map<string, VolumeHold['Spec']> {
     if (Status.Phase !== 'opening') holds.set(ID, { Slots, UpdatesTasks: true, StopsInOrder: true, Reason });
     return holds.set(`${ID}:clients`, { Slots: ClientSlots, StopsInOrder: true, Reason });
   }
-  if (Source.Kind !== 'dump') return holds.set(ID, { Slots: HeldSlots, Reason });
+  if (Source.Kind === 'standby' || Source.Kind === 'conversion') return holds.set(ID, { Slots: HeldSlots, Reason });
+  const restore = { IsRestore: true, Reason } as const;
+  if (Source.Kind !== 'dump') return holds.set(ID, { Slots: HeldSlots, ...restore });
 
   // The replica that loads a dump starts and stops while its clients stay held, so they have a hold of their own.
   const loader = slotKey(Source.ServiceID, { kind: 'slot', slot: Source.Slot });
-  if (!LOADER_RUNS_IN.includes(Status.Phase)) holds.set(ID, { Slots: [loader], Reason });
+  if (!LOADER_RUNS_IN.includes(Status.Phase)) holds.set(ID, { Slots: [loader], ...restore });
   const Slots = HeldSlots.filter((key) => key !== loader);
-  return holds.set(`${ID}:clients`, { Slots, ...(Stack !== undefined && { Stack, ExemptSlot: loader }), Reason });
+  return holds.set(`${ID}:clients`, { Slots, ...(Stack !== undefined && { Stack, ExemptSlot: loader }), ...restore });
 }
 
 /**

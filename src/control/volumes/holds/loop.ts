@@ -99,7 +99,7 @@ export function holdLoop(): Loop {
 
 /** Reports whether a slot has a running task that others still need while they stop, because of its hold or of a drain. */
 function awaitsDependents(view: View, key: SlotKey, hold: VolumeHold): boolean {
-  if (!hold.Spec.StopsInOrder) return false;
+  if (!hold.Spec.StopsInOrder && !hold.Spec.IsRestore) return false;
   const { serviceId, slotRef } = parseSlotKey(key);
   const { Name = '', Labels } = view.get('service', serviceId)?.Spec ?? {};
   const stack = view.get('stack', stackId(Labels?.[STACK_LABEL] ?? ''));
@@ -107,7 +107,7 @@ function awaitsDependents(view: View, key: SlotKey, hold: VolumeHold): boolean {
   if (stack === undefined || !isRunning) return false;
   const dependents = dependentsOf(view, stack, Name).flatMap((name) => view.byName('service', name));
   const tasks = dependents.flatMap(({ ID }) => [...view.tasksOfService(ID)]);
-  const isStopping = (task: Task) => !isLive(task) || hold.Spec.Slots.includes(slotKeyOf(task));
+  const isStopping = (task: Task) => !isLive(task) || findHold(view, slotKeyOf(task)) !== undefined;
   return tasks.some((task) => isKnownToRun(view, task) && isStopping(task));
 }
 

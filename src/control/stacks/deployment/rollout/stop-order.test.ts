@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { ComposeWorld } from '../../../../../test/support/control/compose-world.ts';
 import { StackWorld, service } from '../../../../../test/support/control/stack-world.ts';
 import { changeProgress } from '../../../index.ts';
 import { slotKeyOf } from '../../../replicas/tasks/index.ts';
@@ -45,6 +46,24 @@ test('a move stops a service after its dependents, also under a new leader', () 
   world.changeLeader();
   expect(losesDatabase()).toBe(false);
   expect(holdStatus(world.view, 'test')?.stopping).toEqual([]);
+});
+
+test.each(['files', 'dump'] as const)('a restore of %s stops a service after its dependents', (kind) => {
+  const world = new ComposeWorld();
+  world.agents.setBehavior('worker:1', { stopMs: 8_000 });
+  const labels = { 'ruche.backup.command': 'dump', 'ruche.backup.restore-command': 'load' };
+  // A restore of files stops only the services that mount the volume.
+  const worker = { image: 'worker:1', depends_on: ['db'], volumes: kind === 'files' ? ['data:/data:ro'] : [] };
+  world.up({ db: { volumes: ['data:/data'], deploy: { labels } }, worker });
+  const tasks = ['db', 'worker'].map((key) => world.assignedTask(world.named(key).ID));
+  world.startRestore(world.snapshot('db', kind));
+  const stages = new Set<string>();
+  for (let second = 0; second < 120; second++) {
+    stages.add(tasks.map(({ ID }) => (world.view.get('task', ID)?.Status.State === 'running' ? 'up' : 'down')).join());
+    world.step();
+  }
+  expect(stages).not.toContain('down,up');
+  expect([[...stages].at(-1), world.operation.Phase]).toEqual(['down,down', 'complete']);
 });
 
 test('a failover stops all services at the same time', () => {
