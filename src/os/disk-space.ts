@@ -36,7 +36,10 @@ export function findShortage(
 }
 
 /** Returns how much can be written while a file system stays clear of disk pressure. It is negative if nothing can. */
-export function spareBytes(usage: Pick<DiskUsage, 'totalBytes' | 'freeBytes'>, { diskPressurePercent, diskPressureBytes }: DiskThresholds): number {
+export function spareBytes(
+  usage: Pick<DiskUsage, 'totalBytes' | 'freeBytes'>,
+  { diskPressurePercent, diskPressureBytes }: DiskThresholds,
+): number {
   const thresholdBytes = Math.min((usage.totalBytes * diskPressurePercent) / 100, diskPressureBytes);
   return usage.freeBytes - thresholdBytes * RECOVERY_FACTOR;
 }

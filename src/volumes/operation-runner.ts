@@ -162,7 +162,13 @@ export function operationRunner(
       const { Snapshot, Command: command, IsInPlace } = sourceAs('dump', { Spec });
       await manager().update((view) => loadStart(view, operationId), signal);
       const volumes = Spec.Volumes.map(({ Volume }) => Volume);
-      const request = { operationId, containerId, command, volumes, ...(IsInPlace && { sizeBytes: Snapshot.SizeBytes }) };
+      const request = {
+        operationId,
+        containerId,
+        command,
+        volumes,
+        ...(IsInPlace && { sizeBytes: Snapshot.SizeBytes }),
+      };
       // A database takes no input while it builds an index, so a stall cannot be detected. Only the job's deadline
       // applies here.
       const ended = new AbortController();

@@ -181,7 +181,9 @@ export class ActiveMember {
             this.#images.onCommit(commit);
           },
           taskLogs: (...request) => this.taskLogs(...request),
-          readTaskUsage: taskUsageReader(context.wall, context.configuration, (...request) => this.usage.query(...request)),
+          readTaskUsage: taskUsageReader(context.wall, context.configuration, (...request) =>
+            this.usage.query(...request),
+          ),
           examineNode: (...call) => this.examineNode(...call),
           publishChallenge: (...call) => this.#publishChallenge(...call),
           onForbidden: (by) => {

@@ -1,11 +1,11 @@
-// Clones on a server whose disk is nearly full, and then with a second server that has room. The tests build on each other.
+// Clones on a server whose disk is nearly full, and then with a second server that has space. The tests build on each other.
 import { mkdir, mkdtemp, rm, statfs, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { commandsOn, requiresRestic } from '../../support/backups.ts';
 import { importBusybox } from '../../support/busybox.ts';
-import { succeed } from '../../support/command.ts';
+import { succeed, waitFor } from '../../support/command.ts';
 import { IDLE, runInTask, writeProjectFile } from '../../support/compose/project-directory.ts';
 import { Daemon } from '../../support/daemon.ts';
 import { NetworkNamespace } from '../../support/network-namespace.ts';
@@ -24,7 +24,7 @@ describe('clones on a nearly full disk', { ...requiresRestic, timeout: 300_000 }
   let networks: readonly NetworkNamespace[] = [];
   let daemon: Daemon;
   let second: Daemon | undefined;
-  const { ruche, tryRuche, docker } = commandsOn(() => daemon.socket);
+  const { ruche, tryRuche, docker, snapshots } = commandsOn(() => daemon.socket);
 
   function release(version: string): string {
     const script = `[ -e /data/rows ] || head -c ${DATA_MIB * 1024 ** 2} /dev/urandom > /data/rows; ${IDLE}`;
@@ -52,7 +52,9 @@ describe('clones on a nearly full disk', { ...requiresRestic, timeout: 300_000 }
     await createFastRepository(join(directory, 'repository'), password);
     await ruche(`backup repository set ${directory}/repository --password-file ${password}`);
     await ruche(`${release('1')} --yes`);
-    await expect.poll(() => runInTask(daemon.socket, 'shop_db', 'du -m /data/rows'), SLOW).toMatch(/^6\d/);
+    const isFilled = async () =>
+      Number.parseInt(await runInTask(daemon.socket, 'shop_db', 'du -m /data'), 10) >= DATA_MIB;
+    await waitFor('the volume has its data', isFilled, OPERATION_TIMEOUT_MS);
     await ruche('backup now shop_db');
     const { bavail, bsize } = await statfs(state);
     await succeed('fallocate', ['-l', String(bavail * bsize - FREE_MIB * 1024 ** 2), join(state, 'ballast')]);
@@ -87,11 +89,22 @@ describe('clones on a nearly full disk', { ...requiresRestic, timeout: 300_000 }
     await expect.poll(() => docker('volume ls -q'), SLOW).not.toContain('--clone-');
   });
 
-  test('a clone goes to another node that has room', async () => {
+  test('a clone goes to another node that has the space', async () => {
     second = await Daemon.start({ engine: 'embedded', network: networks[1] ?? expect.unreachable() });
     const token = await docker('swarm join-token -q worker');
     const address = await docker('node inspect self --format {{.ManagerStatus.Addr}}');
     await commandsOn(() => second?.socket ?? '').docker(`swarm join --token ${token} ${address}`);
     await expect.poll(async () => (await tryRuche('backup drill shop')).stdout, SLOW).toContain('passed');
+  });
+
+  test('with enough space, a restore is followed by a backup without the discarded data', async () => {
+    await rm(join(directory, 'state/ballast'));
+    const [earlier = expect.unreachable()] = await snapshots('shop_data');
+    await runInTask(daemon.socket, 'shop_db', 'touch /data/discarded');
+    await ruche('backup now shop_db');
+    await ruche(`volume restore shop_data --snapshot ${earlier.ID} --yes`);
+    const countBackups = async () => (await snapshots('shop_data')).filter(({ Local }) => Local === undefined).length;
+    await expect.poll(countBackups, { timeout: 120_000, interval: 2_000 }).toBe(3);
+    expect(await ruche('exec -n --snapshot latest shop_db ls /data')).toBe('rows');
   });
 });

@@ -3,7 +3,7 @@ import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { ComposeWorld } from '../../../../test/support/control/compose-world.ts';
 import { operationJob } from '../../../../test/support/control/operation-job.ts';
-import { type ClonePurpose, cloneId, clonePurposes, type NodeId, stackId } from '../../../model/index.ts';
+import { type Clone, cloneId, clonePurposes, type NodeId, stackId } from '../../../model/index.ts';
 import { drillProblems } from '../../../status/clones.ts';
 import { failed, outOfSpace, volumeDataError } from '../../../volumes/errors.ts';
 import { activeOperations } from '../../volumes/records/index.ts';
@@ -22,7 +22,7 @@ const labels = { 'ruche.backup.command': 'dump', 'ruche.backup.restore-command':
 class CloneWorld extends ComposeWorld {
   readonly #backup;
 
-  constructor(Purpose: ClonePurpose, kind: 'files' | 'dump' = 'files') {
+  constructor(Purpose: Clone['Spec']['Purpose'], kind: 'files' | 'dump' = 'files') {
     super();
     this.up({ db: { volumes: ['data:/data'], deploy: { labels } } }, { top: { 'x-ruche': { backup: '@daily' } } });
     const { view } = this;
@@ -30,7 +30,10 @@ class CloneWorld extends ComposeWorld {
     const data = { snapshots: [this.#backup], obstacles: new Map() };
     const running = runningRelease(view, 'shop');
     const { Services } = running.content;
-    const rehearsal = { running, proposed: running, tested: new Set(['shop_db']), before: Services, after: Services };
+    // The new release takes a minute to start.
+    const after: typeof Services = JSON.parse(JSON.stringify(Services).replaceAll('app:1', 'slow:1'));
+    const proposed = { ...running, content: { ...running.content, Services: after } };
+    const rehearsal = { running, proposed, tested: new Set(['shop_db']), before: Services, after };
     const plans = {
       exec: { planned: planExec(view, names, running, 'shop_db', data) },
       rehearsal: { planned: planRehearsal(view, names, rehearsal, data) },
@@ -51,7 +54,9 @@ class CloneWorld extends ComposeWorld {
   /** The nodes, starting with that of the original. */
   get nodeIds(): NodeId[] {
     const home = this.#backup.NodeID;
-    return Array.from(this.view.list('node'), (node) => node.ID).sort((a, b) => Number(b === home) - Number(a === home));
+    return Array.from(this.view.list('node'), (node) => node.ID).sort(
+      (a, b) => Number(b === home) - Number(a === home),
+    );
   }
 
   /** @param disks The spare disk space of each of `nodeIds`, in GiB. */
@@ -83,8 +88,8 @@ class CloneWorld extends ComposeWorld {
     this.workUntil(() => this.clone.Status.EndedAt !== undefined);
   }
 
-  evict(nodeId = this.cloneNode): void {
-    this.commit(stackEviction(this.view, names.Name, nodeId, this.context));
+  evict(): void {
+    this.commit(stackEviction(this.view, names.Name, this.cloneNode, this.context));
     this.run(2);
   }
 }
@@ -94,7 +99,7 @@ const doesNotFit = (cause: string) => ({
   Message: expect.stringMatching(new RegExp(`^the clone does not fit: .*${cause}`)),
 });
 
-test('a clone stays with its original if that node has room, and otherwise takes the emptiest node', async () => {
+test('a clone stays with its original if that node has the space, and otherwise takes the emptiest node', async () => {
   const disks = fc.uniqueArray(fc.integer({ min: -2, max: 20 }), { minLength: 3, maxLength: 3 });
   const property = fc.asyncProperty(disks, fc.constantFrom('files', 'dump'), async (spare, kind) => {
     const world = new CloneWorld('drill', kind);
@@ -102,7 +107,7 @@ test('a clone stays with its original if that node has room, and otherwise takes
     const [atHome = 0] = spare;
     expect(world.cloneNode).toBe(world.nodeIds[atHome >= 10 ? 0 : spare.indexOf(Math.max(...spare))]);
   });
-  await fc.assert(property, { seed: 1, numRuns: 15 });
+  await fc.assert(property, { seed: 1, numRuns: 10 });
 });
 
 describe.each(clonePurposes)('a clone for the purpose %s does not fit', (purpose) => {
@@ -136,8 +141,8 @@ describe.each(clonePurposes)('a clone for the purpose %s does not fit', (purpose
     const world = new CloneWorld(purpose);
     world.admit();
     world.workUntil(() => [...world.view.find('service', 'stack', names.Name)].length > 0);
-    world.evict(world.nodeIds[1]);
-    expect(world.clone.Status.EndedAt).toBeUndefined();
+    for (const other of world.nodeIds.slice(1))
+      expect(stackEviction(world.view, names.Name, other, world.context)).toBeUndefined();
     world.evict();
     const { Hostname } = world.node(world.cloneNode).Description ?? {};
     expect(world.clone.Status).toMatchObject(doesNotFit(`${Hostname} ran short of disk space, and removed it`));

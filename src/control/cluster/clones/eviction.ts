@@ -13,7 +13,12 @@ import { stageOf } from './stages.ts';
  *
  * @returns `undefined` if there is nothing to remove, or if the node may not remove it.
  */
-export function stackEviction(view: View, name: string, nodeId: NodeId, context: WriteContext): Transaction | undefined {
+export function stackEviction(
+  view: View,
+  name: string,
+  nodeId: NodeId,
+  context: WriteContext,
+): Transaction | undefined {
   const removal = previewEviction(view, name, nodeId, context);
   const [clone, node] = [view.get('clone', cloneId(name)), view.get('node', nodeId)];
   if (removal === undefined || node === undefined || clone === undefined || !isActive(clone)) return removal;

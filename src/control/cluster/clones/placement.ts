@@ -115,7 +115,9 @@ function eligibleNodes(nodes: readonly Node[], group: readonly CloneService[], o
   const subject = `a copy of ${formatList(origins)}`;
   const full = allowed.find((node) => conditionsOf(node).some(({ Type }) => Type === 'disk-pressure'));
   if (full === undefined) throw cloneImpossible(`no active, healthy node can run ${subject}`);
-  throw cloneImpossible(doesNotFit(`${nameOf('node', full)} is under disk pressure, and no other node can run ${subject}`));
+  throw cloneImpossible(
+    doesNotFit(`${nameOf('node', full)} is under disk pressure, and no other node can run ${subject}`),
+  );
 }
 
 /** Groups all versions of the services that share volumes. */

@@ -84,7 +84,9 @@ function concludeFailure(
   now: Instant,
 ): Transaction | undefined {
   // A lack of space is no evidence against a backup or a release, and a repetition would not avoid it.
-  const refused = listOperations(view).find(({ Spec, Status }) => Spec.Stack === clone.Spec.Name && Status.IsOutOfSpace);
+  const refused = listOperations(view).find(
+    ({ Spec, Status }) => Spec.Stack === clone.Spec.Name && Status.IsOutOfSpace,
+  );
   if (refused !== undefined) return cloneEnd(clone, 'inconclusive', doesNotFit(refused.Status.Error ?? Message), now);
 
   const stage = stageOf(clone);

@@ -138,7 +138,11 @@ function* changedSubjects({ changes }: Commit, view: View): Generator<string> {
     else if (changed.table === 'backupRecord' && changed.after !== undefined)
       yield* subjectsSavedWith(view, changed.after.Spec.Subject);
     else if (changed.table === 'service' && changed.before?.Spec !== changed.after?.Spec) yield changed.id;
-    else if (changed.table === 'stack' && changed.after && changed.before?.Deployment.Phase !== changed.after.Deployment.Phase)
+    else if (
+      changed.table === 'stack' &&
+      changed.after &&
+      changed.before?.Deployment.Phase !== changed.after.Deployment.Phase
+    )
       for (const { ID } of view.find('service', 'stack', changed.after.Spec.Name)) yield ID;
   }
 }

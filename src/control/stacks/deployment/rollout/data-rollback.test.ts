@@ -359,6 +359,15 @@ test('rollback --data replaces the backup of the discarded data', () => {
   expect(backupStateOf(world.view, world.named('db').ID)?.dueAt).toBeLessThanOrEqual(world.clock.now());
 });
 
+test('rollback --data undoes the last release, and not what "ruche run" has set up since', () => {
+  const world = new DataWorld();
+  world.deploy([db('db:2')]);
+  world.deploy([db('db:2'), placeholder('tool')]);
+  world.startDataRollback();
+  expect(world.finish()).toMatchObject({ State: 'succeeded', CopyOf: 1 });
+  expect(world.restored).toEqual(['[db:1]']);
+});
+
 test('rollback --data skips the data that a failed release has left for its fix', () => {
   const world = new DataWorld();
   world.deploy([db('crash:1')]);
