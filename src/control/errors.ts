@@ -203,6 +203,12 @@ export const controlError = defineErrors({
     kind: 'forbidden',
     message: ({ name }: { name: string }) => `operation is not permitted on predefined ${name} network `,
   },
+  'payload-name-kept': {
+    kind: 'conflict',
+    rpc: 'AlreadyExists',
+    message: ({ object, name }: { object: string; name: string }) =>
+      `${object} ${name} has been removed, but its stack keeps that name with the content of a rotation; use another name`,
+  },
   'payload-name-taken': {
     kind: 'conflict',
     rpc: 'AlreadyExists',

@@ -6,6 +6,7 @@ import {
   canRollBack,
   checkReset,
   findRepository,
+  hasItsPayloads,
   hostnameOfData,
   isLeftBehind,
   manualRun,
@@ -71,7 +72,7 @@ function plan(view: View, remedy: Remedy): boolean {
       const { Revision } = remedy;
       return Revision === undefined
         ? canRollBack(view, stack)
-        : stack.History.some((record) => record.Number === Revision);
+        : stack.History.some((record) => record.Number === Revision) && hasItsPayloads(view, stack, Revision);
     }
     case 'restart':
       return view.byName('service', remedy.Service).some((service) => canRestart(view, service));

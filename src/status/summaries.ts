@@ -63,6 +63,7 @@ export function summarize(view: View, Kind: FeedKind, ID: string): FeedObject | 
   const Stack = stackOf(object);
   const Name = nameOf(Kind, object);
   const payload = Kind === 'network' ? undefined : view.get(Kind, ID);
+  if (payload?.Internal.IsHidden) return undefined;
   const VersionOf = payload === undefined ? Name : seriesName(payload);
   return {
     Kind,

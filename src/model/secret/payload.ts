@@ -14,6 +14,11 @@ export interface PayloadInternal extends InternalMeta {
    */
   readonly VersionOf?: string;
   readonly Rotation?: Rotation;
+  /**
+   * Set if a client has removed this rotated version, but its stack may still need it. Clients no longer see it, until a
+   * deployment or a rollback of that stack uses it again.
+   */
+  readonly IsHidden?: true;
 }
 
 /** Marks a version that a rotation has created. Stacks use it wherever they name a version that it replaces. */

@@ -1,8 +1,10 @@
-import { payloadCreation, payloadRemoval, payloadUpdate } from '../../../control/index.ts';
+import { controlError, payloadCreation, payloadUpdate, requestedPayloadRemoval } from '../../../control/index.ts';
 import {
+  type Config,
   configSpecSchema,
   type PayloadKind,
   present,
+  type Secret,
   type SecretSpec,
   secretSpecSchema,
 } from '../../../model/index.ts';
@@ -36,6 +38,7 @@ async function listData(ports: ApiPorts, exchange: Exchange, table: PayloadKind)
   return list(view.list(table), (object) => {
     const name = object.Spec.Name ?? '';
     const isMatch =
+      !object.Internal.IsHidden &&
       anyValue(filters, 'id', (prefix) => object.ID.startsWith(prefix)) &&
       anyValue(filters, 'name', (prefix) => name.toLowerCase().startsWith(prefix.toLowerCase())) &&
       anyValue(filters, 'names', (exactName) => name === exactName) &&
@@ -46,7 +49,8 @@ async function listData(ports: ApiPorts, exchange: Exchange, table: PayloadKind)
 
 async function inspectData(ports: ApiPorts, exchange: Exchange, table: PayloadKind): Promise<ApiResponse> {
   const view = await consistentView(ports.swarm, exchange.signal);
-  return json(present(table, findObject(view, table, exchange.param('id')), exchange.apiMinor));
+  const object = requireShown(table, findObject(view, table, exchange.param('id')), exchange);
+  return json(present(table, object, exchange.apiMinor));
 }
 
 async function createData(ports: ApiPorts, exchange: Exchange, table: PayloadKind): Promise<ApiResponse> {
@@ -61,7 +65,7 @@ async function updateData(ports: ApiPorts, exchange: Exchange, table: PayloadKin
   const requested = await readSpec(exchange, table);
   const index = parseVersionParam(exchange.query, table);
   await commitWrite(ports, exchange, `the ${table}`, (view) => {
-    const stored = findSubject(view, table, exchange);
+    const stored = requireShown(table, findSubject(view, table, exchange), exchange);
     // As in Swarm, a forbidden change is reported before a stale version.
     const transaction = payloadUpdate(table, stored, requested);
     if (index !== stored.Version.Index) throw apiError('update-out-of-sequence');
@@ -72,9 +76,14 @@ async function updateData(ports: ApiPorts, exchange: Exchange, table: PayloadKin
 
 async function deleteData(ports: ApiPorts, exchange: Exchange, table: PayloadKind): Promise<ApiResponse> {
   await commit(ports.swarm, exchange.signal, `the ${table}`, (view) =>
-    payloadRemoval(view, table, findSubject(view, table, exchange)),
+    requestedPayloadRemoval(view, table, requireShown(table, findSubject(view, table, exchange), exchange)),
   );
   return empty(204);
+}
+
+function requireShown(table: PayloadKind, object: Secret | Config, exchange: Exchange): Secret | Config {
+  if (object.Internal.IsHidden) throw controlError('object-not-found', { object: table, id: exchange.param('id') });
+  return object;
 }
 
 /** A config spec is a secret spec without a driver, so one return type covers both. */

@@ -2,7 +2,7 @@
 
 import type { RequestOptions } from 'node:https';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { afterEach, beforeEach, expect, test } from 'vitest';
+import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { type AccessApi, inStack, stackService, startAccessApi } from '../../../../test/support/access.ts';
 import { routeLabels } from '../../../../test/support/ingress/records.ts';
 import { nodeObject, put } from '../../../../test/support/store/fixtures.ts';
@@ -411,4 +411,46 @@ test("only an administrator's deployment enables the ingress, and a dry run does
   expect((await api.root('GET', '/ruche/v1/ingress')).Enabled).toBe(false);
   await api.root('POST', path, web());
   expect(await api.root('GET', '/ruche/v1/ingress')).toMatchObject({ Enabled: true, Network: {} });
+});
+
+test('a rotation survives "docker stack rm", out of sight and only for its own stack', async () => {
+  const Secrets = [{ SecretName: 'shop_key', File: { Name: 'key' } }];
+  const project = { ...web({ Secrets }), Secrets: [{ Name: 'shop_key', Labels, Data: btoa('first') }] };
+  const listed = async () => (await api.root('GET', '/secrets')).map(({ Spec }) => Spec.Name);
+  const stored = () => api.swarm.manager()?.view().byName('secret', 'shop_key.v2');
+  async function removeWithDocker(...secrets: string[]) {
+    await api.root('DELETE', '/services/shop_web');
+    for (const name of secrets) expect((await api.send(operator, 'DELETE', `/secrets/${name}`)).status).toBe(204);
+  }
+  await deployAsRoot(project);
+  await api.root('POST', '/ruche/v1/secrets/shop_key/rotate', { Data: btoa('rotated') });
+  await finishOperations();
+  await expect(api.root('DELETE', '/secrets/shop_key.v2')).rejects.toThrow('in use');
+  await removeWithDocker('shop_key', 'shop_key.v2');
+
+  expect(await listed()).not.toContain('shop_key.v2');
+  for (const method of ['GET', 'DELETE'])
+    expect((await api.send(operator, method, '/secrets/shop_key.v2')).status).toBe(404);
+  await expect(api.root('POST', '/secrets/create', { Name: 'shop_key.v2', Data: 'eA==' })).rejects.toThrow('removed');
+  const blog = { Services: [{ Spec: stackService('blog_web', { Secrets }) }] };
+  await expect(api.root('POST', '/ruche/v1/stacks/blog/deploy', blog)).rejects.toThrow('shop_key does not exist');
+
+  await deployAsRoot(project);
+  const { Spec } = await api.root('GET', '/services/shop_web');
+  expect(Spec.TaskTemplate.ContainerSpec.Secrets).toMatchObject([{ SecretName: 'shop_key.v2' }]);
+  expect([await listed(), stored()?.[0]?.Internal.Data]).toEqual([
+    expect.arrayContaining(['shop_key.v2']),
+    btoa('rotated'),
+  ]);
+
+  await removeWithDocker('shop_key.v2');
+  await api.root('POST', `${SHOP}/rollback`, {});
+  expect([(await finish()).State, await listed()]).toEqual(['succeeded', expect.arrayContaining(['shop_key.v2'])]);
+
+  await removeWithDocker('shop_key.v2');
+  await api.root('DELETE', SHOP);
+  await vi.waitUntil(() => {
+    api.clock.advance(1_000);
+    return stored()?.length === 0;
+  });
 });

@@ -26,7 +26,9 @@ export function payloadCreation(view: View, table: PayloadKind, requested: Secre
   const accept = table === 'secret' ? acceptSecretSpec : acceptConfigSpec;
   const { Data = '', ...Spec } = accept(requested, context.apiMinor);
   const { Name: name = '' } = Spec;
-  if (view.byName(table, name).length > 0) throw controlError('payload-name-taken', { object: table, name });
+  const [namesake] = view.byName(table, name);
+  if (namesake !== undefined)
+    throw controlError(namesake.Internal.IsHidden ? 'payload-name-kept' : 'payload-name-taken', { object: table, name });
   const id = newId(context.random);
   const meta = initialMeta(view, context.now);
   // A secret's data is stored under `Internal`, which never reaches clients.

@@ -61,7 +61,7 @@ export {
 export { type DeploymentPlan, planDeployment } from './plan/plan-deployment.ts';
 export type { InheritedInput, ProposedRevision } from './plan/proposed-revision.ts';
 export { type AcceptedRequest, acceptStackRequest } from './plan/request/accept-request.ts';
-export { canRollBack, defaultRollbackTarget, hasWorked } from './plan/rollback/rollback-target.ts';
+export { canRollBack, defaultRollbackTarget, hasItsPayloads, hasWorked } from './plan/rollback/rollback-target.ts';
 export { type TagLookup, tagLookups } from './plan/specs/tag-lookups.ts';
 export { PLAN_STEPS, type PlanStep } from './plan/steps.ts';
 export {
@@ -90,6 +90,7 @@ export type { AnonymousData, ImagePaths } from './plan/volumes/implicit-volumes.
 export { calleesInStack } from './revisions/callees.ts';
 export { asRevisionService, compareStack, matchesRevision, type ServiceChange } from './revisions/compare.ts';
 export { allDeployments, latestOperations, operationsInProgress, putDeployment } from './revisions/deployments.ts';
+export { requestedPayloadRemoval } from './revisions/hidden-payloads.ts';
 export { liveContent, reusableCredentials } from './revisions/live-content.ts';
 export {
   baseRevision,

@@ -68,8 +68,8 @@ export function chooseVersion(
     return managed(kind, object, spec, preconditions);
   }
   const notice = identical === undefined ? ({ overridesFile: true } as const) : {};
-  if (stored.Internal.VersionOf === VersionOf && equalCanonical(stored.Spec.Labels, spec.Labels))
-    return { object: stored, ...notice };
+  const isManaged = stored.Internal.VersionOf === VersionOf && equalCanonical(stored.Spec.Labels, spec.Labels);
+  if (isManaged && !stored.Internal.IsHidden) return { object: stored, ...notice };
   return { ...managed(kind, stored, spec, [unchanged(kind, stored)]), ...notice };
 }
 
@@ -79,7 +79,8 @@ function managed(
   { Name = '', Labels = {} }: ConfigSpec,
   preconditions: Transaction['preconditions'],
 ): PayloadVersion {
-  const Internal = { ...payload.Internal, VersionOf: Name };
+  const { IsHidden: _shown, ...rest } = payload.Internal;
+  const Internal = { ...rest, VersionOf: Name };
   // The copy keeps the type of `payload`, which belongs to the table `kind`.
   const object = { ...payload, Spec: { ...payload.Spec, Labels }, Internal } as Payload;
   const change = { kind: 'put', table: kind, object, newVersion: true } as Change;

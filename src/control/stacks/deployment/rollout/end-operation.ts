@@ -68,7 +68,7 @@ function endRotation(view: View, operation: StackOperation, rotation: RotationSu
   const older = rotation.Replaced.flatMap(({ ID }): Payload | [] =>
     previous.has(ID) ? [] : (view.get(kind, ID) ?? []),
   );
-  for (const version of older.filter(({ Internal }) => Internal.VersionOf !== undefined))
+  for (const version of older.filter(({ Internal }) => Internal.VersionOf !== undefined || Internal.IsHidden))
     removeUnlessUsed(batch, () => payloadRemoval(view, kind, version));
   const hasFailed = latestRecord(operation).Failure !== undefined || Services.some(({ State }) => State === 'failed');
   if (!hasFailed) return [];

@@ -5,9 +5,12 @@
 import { assert, formatList, type Instant, RucheError } from '../../../../base/index.ts';
 import {
   type DeploymentState,
+  dataNameOf,
   isHostPath,
   pinOf,
+  potentialDataMounts,
   type RevisionContent,
+  type RevisionPayload,
   type RevisionRecord,
   type ServiceProgress,
   type StoredStack,
@@ -122,7 +125,8 @@ function cleanUpRemoval(
 
   // The data of a removed stack still needs its passwords, which may exist nowhere else.
   const hasProblems = VolumeRemoval?.State === 'done' && VolumeRemoval.Problems.length > 0;
-  const hasVolumes = hasProblems || stackVolumeLocations(view, stack.Spec.Name).length > 0;
+  const hasVolumes =
+    hasProblems || stackVolumeLocations(view, stack.Spec.Name).length > 0 || hasRotationForOtherData(view, stack);
   const keepsData = hasVolumes && forgotten === undefined && !isPreview;
   const History = [...(keepsData ? recordsForData(view, stack) : []), latestRecord(ended)];
   const all = contentsOf(view, stack, stack.History);
@@ -142,6 +146,16 @@ function cleanUpRemoval(
   }
   const { Current: _removed, ...rest } = ended;
   return remains ? { ...rest, History } : undefined;
+}
+
+/** Reports whether the last release had a rotated secret or config, and data that is not the stack's own, such as an external volume. */
+function hasRotationForOtherData(view: View, stack: StoredStack): boolean {
+  const release = lastRunningRecord(stack);
+  if (release === undefined) return false;
+  const { Services, Payloads } = contentOf(view, stack, release.Number);
+  const hasRotation = Payloads.some(({ Kind, ID, External }) => !External && view.get(Kind, ID)?.Internal.Rotation);
+  const names = Services.flatMap(({ Spec }) => potentialDataMounts(Spec).map(dataNameOf));
+  return hasRotation && names.some((name) => [...view.find('volumeRecord', 'volume', name)].length > 0);
 }
 
 /**
@@ -218,7 +232,8 @@ function removePayloads(
   removesAll: boolean,
   batch: Batch,
 ): void {
-  const external = all.flatMap(({ Payloads }) => Payloads).filter(({ External }) => External);
+  const isHidden = ({ Kind, ID }: RevisionPayload) => batch.view.get(Kind, ID)?.Internal.IsHidden;
+  const external = all.flatMap(({ Payloads }) => Payloads).filter((each) => each.External && !isHidden(each));
   const spared = new Set([...external, ...kept.flatMap(({ Payloads }) => Payloads)].map(({ ID }) => ID));
   for (const kind of ['secret', 'config'] as const)
     for (const payload of [...batch.view.find(kind, 'stack', stack.Spec.Name)])

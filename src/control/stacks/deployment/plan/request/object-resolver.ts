@@ -22,6 +22,7 @@ import { warningsAbout } from '../../../../runtime/write-context.ts';
 import { isReplaced, type Payload, payloadsOf, successorOf } from '../../../../services/rotated/index.ts';
 import { acceptSwarmNetwork, findNetworkExact, networkCreation } from '../../../../services/writes/index.ts';
 import { about, invalidStack } from '../../revisions/errors.ts';
+import { payloadReturn } from '../../revisions/hidden-payloads.ts';
 import { describeNetwork } from '../../revisions/live-content.ts';
 import { baseRevision, servicesOfStack, stackOfSpec } from '../../revisions/lookup.ts';
 import { chooseVersion, versionsByName } from '../../revisions/payload-versions.ts';
@@ -117,9 +118,21 @@ export class Resolver {
 
   keepPayload(payload: RevisionPayload, revision: number): void {
     const { Kind, ID, Name } = payload;
-    if (this.#view.get(Kind, ID) === undefined)
+    const object = this.#view.get(Kind, ID);
+    if (object === undefined || !this.#isAvailable(object))
       throw conflict(`the ${Kind} ${Name} of revision ${revision} has been removed; deploy the files of that revision`);
+    this.#show(Kind, object);
     this.#payloads.set(`${Kind} ${Name}`, payload);
+  }
+
+  /** A hidden version is kept only for its own stack. */
+  #isAvailable({ Spec, Internal }: Payload): boolean {
+    return !Internal.IsHidden || stackOfSpec(Spec) === this.#stack;
+  }
+
+  #show(kind: PayloadKind, payload: Payload): void {
+    const transaction = payloadReturn(kind, payload);
+    if (transaction !== undefined) this.#prepare(transaction);
   }
 
   withNetworkIds(spec: ServiceSpec): ServiceSpec {
@@ -163,8 +176,9 @@ export class Resolver {
     const visible = this.#context.visible(this.#view);
     // Also look for rotated versions, because the one with the plain name can have been removed after a rotation.
     const [named] = [...visible.byName(Kind, name), ...visible.find(Kind, 'rotationOf', name)];
-    if (named === undefined) throw missingExternal(Kind, name);
-    const object = successorOf(this.#view, Kind, named.ID) ?? named;
+    const object = named && (successorOf(this.#view, Kind, named.ID) ?? named);
+    if (object === undefined || !this.#isAvailable(object)) throw missingExternal(Kind, name);
+    this.#show(Kind, object);
     const external = { Kind, ID: object.ID, Name: object.Spec.Name ?? '', External: true } as const;
     this.#payloads.set(`${Kind} ${name}`, external);
     return external;

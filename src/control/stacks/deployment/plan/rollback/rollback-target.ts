@@ -29,10 +29,16 @@ export function rollbackTarget(view: View, stack: StoredStack, requested: Revisi
   throw controlError('stack-conflict', { reason });
 }
 
-/** Reports whether `rollbackTarget` finds a revision if the user names none, and that revision can open the data. */
+/** Reports whether `rollbackTarget` finds a revision if the user names none, and that revision can run and open the data. */
 export function canRollBack(view: View, stack: StoredStack): boolean {
   const target = defaultRollbackTarget(view, stack);
-  return target !== undefined && target.Origin !== 'removal' && upgradedSince(view, stack, target.Number).length === 0;
+  if (target === undefined || target.Origin === 'removal') return false;
+  return hasItsPayloads(view, stack, target.Number) && upgradedSince(view, stack, target.Number).length === 0;
+}
+
+/** Reports whether the secrets and configs of a kept revision still exist. `docker stack rm` removes them. */
+export function hasItsPayloads(view: View, stack: StoredStack, number: number): boolean {
+  return contentOf(view, stack, number).Payloads.every(({ Kind, ID }) => view.get(Kind, ID) !== undefined);
 }
 
 /** Reports whether a revision has succeeded, or has stayed in use after its failure and become the fallback of a later one. */
