@@ -383,6 +383,8 @@ export {
   decideVariableChange,
   defaultRollbackTarget,
   describeDataRollback,
+  describeNewLogins,
+  type ReplacedPassword,
   type ExamineNode,
   examineServices,
   FAILURE_LOG_LINES,

@@ -626,6 +626,7 @@ export {
   type Payload,
   type PayloadKind,
   payloadOf,
+  payloadText,
   type Rotation,
   rotationRequestSchema,
 } from './secret/payload.ts';

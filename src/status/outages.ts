@@ -4,6 +4,7 @@ import { formatList, type Instant } from '../base/index.ts';
 import { quoteCommand } from '../contract/index.ts';
 import {
   describeDataRollback,
+  describeNewLogins,
   failureReports,
   findAuthService,
   hasFailingCanary,
@@ -105,6 +106,6 @@ function describeRecentRollback(view: View, name: string | undefined, now: Insta
   if (stack === undefined) return '';
   const { State, Number: revision, EndedAt = '' } = latestRecord(stack);
   const isRecent = State === 'rolled-back' && now - Date.parse(EndedAt) < RECENT_ROLLBACK_MS;
-  const advice = isRecent ? describeDataRollback(stack) : undefined;
+  const advice = isRecent ? (describeNewLogins(stack) ?? describeDataRollback(stack)) : undefined;
   return advice === undefined ? '' : `, after the rollback of revision ${revision}. ${advice}`;
 }

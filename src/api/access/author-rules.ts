@@ -1,7 +1,7 @@
 /** Content that a deployment takes from the cluster gets no privilege that its author lacked. See docs/design/checkouts.md. */
 
 import { formatList, plainMessageOf, RucheError } from '../../base/index.ts';
-import { baseRevision, type InheritedInput, type ProposedRevision } from '../../control/index.ts';
+import { baseRevision, type InheritedInput, type ProposedRevision, servicesOfStack } from '../../control/index.ts';
 import { type Author, advise, imageReferenceOf, Permissions, type ServiceSpec } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { invalid } from '../http/errors.ts';
@@ -33,6 +33,21 @@ export function checkAuthors(view: View, proposed: ProposedRevision): void {
         group.map(({ input }) => input),
       );
   }
+}
+
+/**
+ * Reports whether the inputs that a deployment takes from the cluster may also reach the running versions of its services.
+ * They may not if one of those has a privilege that an author lacks, and that the release gives up.
+ */
+export function authorsCoverLiveServices({ view, stack, content, inherited = [] }: ProposedRevision): boolean {
+  const live = servicesOfStack(view, stack);
+  const authors = new Map(inherited.flatMap((input) => input.authors).map((each) => [JSON.stringify(each), each]));
+  return [...authors.values()].every(({ Grants }) =>
+    content.Services.every(({ Spec }) => {
+      const running = live.get(Spec.Name ?? '')?.Spec ?? Spec;
+      return missingPrivileges(view, running, Grants).isSubsetOf(missingPrivileges(view, Spec, Grants));
+    }),
+  );
 }
 
 function checkAuthor(view: View, proposed: ProposedRevision, author: Author, inputs: readonly InheritedInput[]): void {

@@ -78,6 +78,12 @@ export function payloadOf({ ID, Spec, Internal }: PayloadObject): Payload {
   return { ID, Data: Internal.Data ?? Spec.Data ?? '', IsTemplate: Spec.Templating?.Name === 'golang' };
 }
 
+/** Decodes the content of a secret or config as UTF-8. */
+export function payloadText({ Data }: Payload): string {
+  const bytes = Uint8Array.from(atob(Data), (character) => character.charCodeAt(0));
+  return new TextDecoder('utf-8', { ignoreBOM: true }).decode(bytes);
+}
+
 /** Throws if an update of a secret or config changes more than labels. The data may be omitted or resent. */
 export function checkOnlyLabels(
   stored: { readonly Name?: string; readonly Data?: string },

@@ -6,7 +6,7 @@
 import { formatList } from '../../base/index.ts';
 import { equalCanonical } from '../json/canonical.ts';
 import { labelValue } from '../labels/lookup.ts';
-import { type Payload, type PayloadKind, type PayloadObject, payloadOf } from '../secret/payload.ts';
+import { type Payload, type PayloadKind, type PayloadObject, payloadOf, payloadText } from '../secret/payload.ts';
 import { databaseOf } from './database.ts';
 import type { DatabaseName } from './database-server.ts';
 import { dataNameOf, mountAbove } from './local-volumes.ts';
@@ -136,9 +136,7 @@ function findSetting(spec: ServiceSpec, variable: string, read: PayloadReader): 
   const file = payloadFiles(container).find((each) => each.path === path);
   const payload = file && read(file);
   if (payload === undefined) return { variable: fileVariable, value: path, isKnown: false };
-  const bytes = Uint8Array.from(atob(payload.Data), (character) => character.charCodeAt(0));
   // The entrypoints read the file with a command substitution, which drops the newlines at its end.
-  const text = new TextDecoder('utf-8', { ignoreBOM: true }).decode(bytes);
-  const content = text.replace(/(?<!\n)\n+$/, '');
+  const content = payloadText(payload).replace(/(?<!\n)\n+$/, '');
   return { variable: fileVariable, value: content, isKnown: !payload.IsTemplate };
 }

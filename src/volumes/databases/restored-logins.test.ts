@@ -123,15 +123,3 @@ test('data from before the first deployment of a stack gets its passwords', () =
   const { spec } = planRestore(world.view, { snapshots, node: undefined, name: undefined });
   expect(outdatedLogins(world.view, spec)).toMatchObject([{ logins: [{ login: { password: 'new' } }] }]);
 });
-
-test('an automatic rollback says that the database keeps its new password', () => {
-  const world = new ComposeWorld({ db: image });
-  const project = (POSTGRES_PASSWORD: string, web: string) => ({
-    db: { volumes, environment: { POSTGRES_PASSWORD } },
-    web: { image: web, depends_on: ['db'] },
-  });
-  world.up(project('old', 'web:1'));
-  world.agents.setBehavior('web:2', { exitsAfterMs: 500, exitCode: 1 });
-  world.up(project('new', 'web:2'), { state: 'rolled-back' });
-  expect(world.stack.History.at(-1)?.Notes?.join('\n')).toContain('gives shop_db its earlier POSTGRES_PASSWORD,');
-});

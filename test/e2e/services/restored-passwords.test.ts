@@ -94,13 +94,13 @@ describe('restored data', { ...requirements, timeout: 400_000 }, () => {
     await restore();
     await expectOnly('own', 'first');
 
-    // The snapshot before this release already has the new password.
+    // The snapshot before this release already has the new password, and its rollback keeps that.
     await query('own', alter('second'));
     await deploy('second');
     expect(await ruche(`rollback --data --yes ${stack}`)).not.toContain('only when it creates the data');
-    await expectOnly('first', 'second');
+    await expectOnly('second', 'first');
 
-    await query('first', alter(HOSTILE));
+    await query('second', alter(HOSTILE));
     await writeFile(join(directory, 'pw'), HOSTILE);
     await ruche(`secret rotate ${stack}_pw ${directory}/pw`);
     await query(HOSTILE, 'select 1', '--snapshot latest ');

@@ -12,6 +12,7 @@ import {
   planBaselineExamination,
   planDeployment,
   planRotation,
+  type ReplacedPassword,
   restartMembers,
   type Submission,
   servicesOfStack,
@@ -78,6 +79,8 @@ export function job(key: string, image: string, options: ServiceOptions = {}): R
 export class StackWorld extends World {
   /** What the images and the nodes report about volumes. Without it, a deployment does not ask them. */
   volumeInputs: VolumeInputs | undefined;
+  /** The passwords that a user has changed in the databases. */
+  passwords: ReplacedPassword[] | undefined;
 
   constructor(seed?: number, level: number = featureLevels.NewestLevel) {
     super(seed);
@@ -216,6 +219,7 @@ export class StackWorld extends World {
     const inputs = {
       ...gathered,
       acceptedStatus,
+      passwords: this.passwords,
       databases: this.examineDatabases?.(planDeployment(this.view, request, gathered)),
       running: this.examine?.(planBaselineExamination(this.view, changes())),
     };

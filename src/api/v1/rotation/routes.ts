@@ -13,7 +13,7 @@ import { checkRotatedCertificate } from '../../manager/route-certificates.ts';
 import { checkRotatedPasswords } from '../../manager/stack-limits.ts';
 import type { ApiPorts } from '../../ports.ts';
 import type { Handlers } from '../handlers.ts';
-import { checkRotatedLogins } from '../stacks/database-logins.ts';
+import { checkRotatedLogins, replacesPassword } from '../stacks/database-logins.ts';
 import { startOperation } from '../stacks/start-operation.ts';
 import { warningFields } from '../warnings.ts';
 
@@ -73,6 +73,8 @@ async function rotate(
   assert(authorized !== undefined, 'a planned rotation has been authorized');
   const doubts = isNew ? await checkRotatedLogins(ports, view, authorized, Data, exchange.signal) : [];
   unverified.push(...doubts.map(({ code, subject, message }) => warning(code, subject, message)));
+  // A rollback would give the clients a password that the database no longer accepts.
+  if (isNew) options.skipsRollback ||= await replacesPassword(ports, view, authorized, Data, exchange.signal);
   const Operation = await startOperation(ports, exchange, plan);
   assert(result !== undefined, 'a started rotation must have been planned');
   return { ...result, Operation };

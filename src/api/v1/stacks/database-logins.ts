@@ -6,6 +6,7 @@ import {
   type Finding,
   finding,
   isKnownReady,
+  type ReplacedPassword,
   type RotationScope,
 } from '../../../control/index.ts';
 import {
@@ -27,6 +28,7 @@ import {
   volumesOfSnapshot,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
+import { authorsCoverLiveServices } from '../../access/author-rules.ts';
 import { apiError } from '../../errors.ts';
 import type { ApiPorts } from '../../ports.ts';
 import { requireVolumes } from '../../volumes-port.ts';
@@ -38,6 +40,8 @@ interface LoginChange {
   readonly live: Service;
   readonly next: ServiceSpec;
   readonly logins: readonly ChangedLogin[];
+  /** What those logins were before. */
+  readonly earlier: readonly ChangedLogin[];
 }
 
 /**
@@ -49,23 +53,82 @@ interface LoginChange {
  */
 export async function checkPlannedLogins(
   ports: ApiPorts,
-  { view, proposed, submission }: DeploymentPlan,
+  plan: DeploymentPlan,
   signal: AbortSignal,
 ): Promise<Finding[]> {
+  const { view, proposed } = plan;
+  if (proposed.origin !== 'deploy') return plannedChanges(plan).flatMap(describeUnverified);
+  for (const { next, volume, user } of plannedDatabases(plan))
+    if (user === undefined) requireLastLogins(view, next, volume, payloadReader(proposed.view));
+  return (await verify(ports, view, plannedChanges(plan), signal)).flatMap(describeUnverified);
+}
+
+/** Returns the databases of a plan whose data is not restored, each with the service that uses its volume now. */
+function plannedDatabases({ proposed, submission }: DeploymentPlan) {
   const restored = (proposed.restores ?? []).flatMap(volumesOfSnapshot);
-  const read = payloadReader(proposed.view);
-  const changes = submission.changes.flatMap((change) => {
+  return submission.changes.flatMap((change) => {
     const next = change.desired?.Spec;
     const volume = next && volumeOf(next);
     if (next === undefined || volume === undefined || replicatesItself(next) || restored.includes(volume)) return [];
     // A renamed service takes over the volume of its predecessor.
-    const live = [change, ...submission.changes].find((each) => each.live && volumeOf(each.live.Spec) === volume)?.live;
-    const earlier = live ?? change.live;
-    if (live === undefined && proposed.origin === 'deploy') requireLastLogins(view, next, volume, read);
-    return earlier === undefined ? [] : { live: earlier, next, logins: changedLogins(earlier.Spec, next, read) };
+    const user = [change, ...submission.changes].find((each) => each.live && volumeOf(each.live.Spec) === volume)?.live;
+    return { next, volume, user, namesake: change.live };
   });
-  const unverified = proposed.origin === 'deploy' ? await verify(ports, view, changes, signal) : changes;
-  return unverified.flatMap(describeUnverified);
+}
+
+function plannedChanges(plan: DeploymentPlan): LoginChange[] {
+  const read = payloadReader(plan.proposed.view);
+  return plannedDatabases(plan).flatMap(({ next, user, namesake }) => {
+    const live = user ?? namesake;
+    return live === undefined ? [] : describeChange(live, next, read, read);
+  });
+}
+
+function describeChange(live: Service, next: ServiceSpec, read: PayloadReader, readNext: PayloadReader): LoginChange {
+  const logins = changedLogins(live.Spec, next, read, readNext);
+  return { live, next, logins, earlier: changedLogins(next, live.Spec, readNext, read) };
+}
+
+/** Returns the passwords of an authorized deployment that its rollback keeps, because the earlier ones no longer work. */
+export async function findPlannedPasswords(
+  ports: ApiPorts,
+  plan: DeploymentPlan,
+  signal: AbortSignal,
+): Promise<ReplacedPassword[]> {
+  if (plan.proposed.origin !== 'deploy') return [];
+  const passwords = await findReplacedPasswords(ports, plan.view, plannedChanges(plan), signal);
+  return passwords.length > 0 && authorsCoverLiveServices(plan.proposed) ? passwords : [];
+}
+
+/** Reports whether an authorized rotation brings a password that a database already has instead of the earlier one. */
+export async function replacesPassword(
+  ports: ApiPorts,
+  view: View,
+  scope: RotationScope,
+  Data: string,
+  signal: AbortSignal,
+): Promise<boolean> {
+  return (await findReplacedPasswords(ports, view, rotatedChanges(view, scope, Data), signal)).length > 0;
+}
+
+/** The earlier login is tried too, because an account of MySQL can have two passwords. */
+async function findReplacedPasswords(
+  ports: ApiPorts,
+  view: View,
+  changes: readonly LoginChange[],
+  signal: AbortSignal,
+): Promise<ReplacedPassword[]> {
+  const passwords: ReplacedPassword[] = [];
+  for (const change of changes) {
+    for (const after of change.logins) {
+      const before = change.earlier.find(({ login }) => login?.user === after.login?.user);
+      if (before?.login === undefined || after.login === undefined) continue;
+      if ((await tryLogin(ports, view, change, before, signal)) !== 'rejected') continue;
+      if ((await tryLogin(ports, view, change, after, signal)) !== 'accepted') continue;
+      passwords.push({ before: before.login.password, after: after.login.password });
+    }
+  }
+  return passwords;
 }
 
 function volumeOf(spec: ServiceSpec): string | undefined {
@@ -99,19 +162,21 @@ function requireLastLogins(view: View, next: ServiceSpec, volume: string, read: 
 export async function checkRotatedLogins(
   ports: ApiPorts,
   view: View,
-  { services, replaced }: RotationScope,
+  scope: RotationScope,
   Data: string,
   signal: AbortSignal,
 ): Promise<Finding[]> {
+  return (await verify(ports, view, rotatedChanges(view, scope, Data), signal)).flatMap(describeUnverified);
+}
+
+function rotatedChanges(view: View, { services, replaced }: RotationScope, Data: string): LoginChange[] {
   const read = payloadReader(view);
   const readRotated: PayloadReader = (file) => {
     const payload = read(file);
     return payload && replaced.some(({ ID }) => ID === file.id) ? { ...payload, Data } : payload;
   };
-  const changes = services
-    .filter(({ Spec }) => !replicatesItself(Spec))
-    .map((live) => ({ live, next: live.Spec, logins: changedLogins(live.Spec, live.Spec, read, readRotated) }));
-  return (await verify(ports, view, changes, signal)).flatMap(describeUnverified);
+  const databases = services.filter(({ Spec }) => !replicatesItself(Spec));
+  return databases.map((live) => describeChange(live, live.Spec, read, readRotated));
 }
 
 /** Returns the changes with only those logins for which the server has no verdict. */

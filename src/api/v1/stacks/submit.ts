@@ -27,7 +27,7 @@ import type { ApiPorts } from '../../ports.ts';
 import { checkBaseRevision, untrackedRollbackDeletions } from './checkout.ts';
 import { planDataMoves } from './data-moves.ts';
 import { checkDataRollback } from './data-rollback.ts';
-import { checkPlannedLogins } from './database-logins.ts';
+import { checkPlannedLogins, findPlannedPasswords } from './database-logins.ts';
 import { examineDatabases } from './databases.ts';
 import { type FitChecker, fitChecker } from './fit.ts';
 import { describePlan, fingerprintOf, withFindings } from './plan.ts';
@@ -110,7 +110,7 @@ async function submit(
   const decide = (
     view: View,
     now: Instant,
-    gathered?: Pick<PlanInputs, 'running' | 'volumeSteps' | 'databases'>,
+    gathered?: Pick<PlanInputs, 'running' | 'volumeSteps' | 'databases' | 'passwords'>,
   ): DeploymentPlan => {
     if (request.kind === 'deploy') checkBaseRevision(view, request.accepted.stack, request.sent);
     const decided = planDeployment(view, request, {
@@ -145,8 +145,10 @@ async function submit(
   // A request that is only checked has unread images, and a restored stack gets its volumes from the trash.
   const databases = comparesRelease || onPlanned ? await examineDatabases(ports, draft, signal) : undefined;
   const requestsUpgrade = request.kind === 'deploy' && Boolean(request.sent.UpgradedData?.length);
-  const gathered = { running, databases, ...(volumeSteps.length > 0 && { volumeSteps }) };
-  const isComplete = running === undefined && volumeSteps.length === 0 && !databases?.servers.size && !requestsUpgrade;
+  const passwords = await findPlannedPasswords(ports, draft, signal);
+  const gathered = { running, databases, passwords, ...(volumeSteps.length > 0 && { volumeSteps }) };
+  const concernsDatabases = Boolean(databases?.servers.size) || requestsUpgrade || passwords.length > 0;
+  const isComplete = running === undefined && volumeSteps.length === 0 && !concernsDatabases;
   const planned = isComplete ? draft : decide(requireManager(swarm).view(), requireManager(swarm).storeNow(), gathered);
   const described = describePlan(planned, showsValues);
   const outdated = () => apiError('stack-plan-outdated', { name: described.Stack });

@@ -61,6 +61,7 @@ export {
 export { type DeploymentPlan, planDeployment } from './plan/plan-deployment.ts';
 export type { InheritedInput, ProposedRevision } from './plan/proposed-revision.ts';
 export { type AcceptedRequest, acceptStackRequest } from './plan/request/accept-request.ts';
+export type { ReplacedPassword } from './plan/rollback/new-passwords.ts';
 export { canRollBack, defaultRollbackTarget, hasItsPayloads, hasWorked } from './plan/rollback/rollback-target.ts';
 export { type TagLookup, tagLookups } from './plan/specs/tag-lookups.ts';
 export { PLAN_STEPS, type PlanStep } from './plan/steps.ts';
@@ -110,7 +111,7 @@ export { upgradedSince } from './revisions/upgraded-data.ts';
 export { adviseMembers, awaitsCheck } from './rollout/cluster-members.ts';
 export { type CompareSnapshots, dataComparisonJob } from './rollout/data-comparison.ts';
 export { templateOfUpgrade } from './rollout/data-upgrade.ts';
-export { cancelDeployment, describeDataRollback, stopDeployment } from './rollout/fail-deployment.ts';
+export { cancelDeployment, describeDataRollback, describeNewLogins, stopDeployment } from './rollout/fail-deployment.ts';
 export {
   awaitsFailureLog,
   FAILURE_LOG_LINES,

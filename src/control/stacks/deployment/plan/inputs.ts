@@ -17,6 +17,7 @@ import type { Examinations } from '../comparison/examine.ts';
 import type { HostState } from './placement/start-requirements.ts';
 import type { ProposedRevision, RevisionContext } from './proposed-revision.ts';
 import type { AcceptedRequest } from './request/accept-request.ts';
+import type { ReplacedPassword } from './rollback/new-passwords.ts';
 import type { DatabaseInputs } from './volumes/database-files.ts';
 import { type VolumeInventory, volumesToLookUp } from './volumes/existing-volumes.ts';
 import { type AnonymousData, type ImagePaths, nameImplicitVolumes } from './volumes/implicit-volumes.ts';
@@ -119,6 +120,8 @@ export interface PlanInputs extends WriteContext {
   readonly volumeSteps?: readonly VolumeStep[] | undefined;
   /** The releases in the images and the volumes of the databases that change. Without it, their data is not examined. */
   readonly databases?: DatabaseInputs | undefined;
+  /** The passwords of this release that the databases already have. Its rollback keeps them. */
+  readonly passwords?: readonly ReplacedPassword[] | undefined;
   /** What the caller has noticed while it gathered the inputs, such as a tag that it could not resolve. */
   readonly findings?: readonly Finding[];
 }

@@ -5,7 +5,6 @@ import type { Remedy } from '../../../../contract/index.ts';
 import {
   advise,
   cancellationOfOperation,
-  changedLogins,
   type DataRollback,
   type DeploymentFailure,
   type DeploymentState,
@@ -22,10 +21,8 @@ import {
   type OperationSpec,
   orRun,
   type PreReleaseSnapshot,
-  payloadReader,
   type RevisionContent,
   remediesOf,
-  replicatesItself,
   type Service,
   type ServiceProgress,
   type StoredStack,
@@ -136,21 +133,23 @@ export function failDeployment(view: View, failed: StoredStack, failure: Deploym
   const notUndone = [...startedJobs, ...oneShots.map(({ name }) => name)];
   const noted = notUndone.length === 0 ? rollingBack : withNote(rollingBack, describeJobs(notUndone));
   const mayHaveRun = changes.some(({ live }) => live === undefined || !hasOnlyRejectedTasks(view, live));
-  const logins = changes
-    .filter(({ name }) => !Data?.Services.includes(name))
-    .flatMap((change) => describeKeptLogins(view, change));
-  const advice = [...logins, ...describeRemainingData(stack, Data, mayHaveRun), ...describeLeftovers(stack)];
+  const logins = describeNewLogins(stack);
+  const remaining = describeRemainingData(stack, Data, mayHaveRun, logins === undefined);
+  const advice = [...(logins === undefined ? [] : [logins]), ...remaining, ...describeLeftovers(stack)];
   const advised = advice.reduce(withNote, noted);
   return withDeployment(advised, { Rollback, ...(Data && { Data }), ProgressAt: now });
 }
 
-function describeKeptLogins(view: View, { name, live, desired }: ServiceChange): string[] {
-  if (live === undefined || desired === undefined || replicatesItself(live.Spec)) return [];
-  const variables = changedLogins(live.Spec, desired.Spec, payloadReader(view)).flatMap((login) => login.variables);
-  if (variables.length === 0) return [];
-  return [
-    `The rollback gives ${name} its earlier ${formatList(variables)}, but does not change its accounts. If logins fail, undo your ALTER USER, or deploy a fix. That needs no rollback of the data.`,
-  ];
+/**
+ * Returns the advice after the rollback of a release that has changed a login of a database. A client with the earlier one
+ * is then the likely cause of errors, so this replaces the advice to roll back the data.
+ */
+export function describeNewLogins(stack: StoredStack): Explanation | undefined {
+  const { CreatedAt } = latestRecord(stack);
+  const changes = (stack.LoginChanges ?? []).filter(({ At }) => At === CreatedAt);
+  if (changes.length === 0) return undefined;
+  const volumes = describeVolumes([...new Set(changes.map(({ Volume }) => Volume))]);
+  return advise`The release has a new login for the database in ${volumes}. If a client cannot log in after the rollback, fix the release and run "${{ Kind: 'deploy' }}". That needs no rollback of the data.`;
 }
 
 /** Reports whether no container of a service's current version has started, as after a failed download. */
@@ -231,6 +230,7 @@ function describeRemainingData(
   stack: StoredStack,
   restore: DataRollback | undefined,
   mayHaveRun: boolean,
+  offersRollback: boolean,
 ): Explanation[] {
   const restored = new Set(restore?.Remaining.flatMap(volumesOfSnapshot));
   const { Snapshots = [] } = latestRecord(stack);
@@ -239,7 +239,7 @@ function describeRemainingData(
   if (command !== undefined)
     return [
       `The rollback does not undo what the release has changed in ${describeVolumes(left)}, such as a migration.`,
-      command,
+      ...(offersRollback ? [command] : []),
     ];
   if (restore === undefined || restore.OnlyCompares) return [];
   return [

@@ -211,6 +211,11 @@ function withSnapshot(stack: StoredStack, request: ReleaseSnapshot, result: Rele
   return withLatestRecord(stack, { Snapshots: Snapshots.map((each) => (each === request ? result : each)) });
 }
 
+/** Returns a test for the records that have replaced a revision, and have snapshots of its data. */
+function replacerOf(number: number | undefined): (record: RevisionRecord) => boolean {
+  return ({ RollbackTo, Snapshots }) => RollbackTo === number && Snapshots !== undefined;
+}
+
 /**
  * Returns the revision that `rollback --data` deploys again, and the snapshots from the last time that a release
  * replaced it. By default, that undoes the newest release, even if its services have been rolled back already.
@@ -228,7 +233,7 @@ export function dataRollbackTarget(
   const releases = History.filter(isRelease);
   const number = requested?.Number ?? releases.at(-1)?.RollbackTo;
   // Only a user who names the revision before a setup means the snapshots of that setup.
-  const replaces = ({ RollbackTo, Snapshots }: RevisionRecord) => RollbackTo === number && Snapshots !== undefined;
+  const replaces = replacerOf(number);
   const release = releases.findLast(replaces) ?? (requested && History.findLast(replaces));
   if (number === undefined || !History.some((record) => record.Number === number))
     throw refuse(`stack ${Spec.Name} has no release to undo`);
@@ -237,6 +242,10 @@ export function dataRollbackTarget(
     throw refuse(
       `revision ${number} was replaced by a rollback, which takes no snapshots for --data; if that has restored data, its result has the command that undoes it`,
     );
+  if (release === undefined && successor?.Origin === 'adopted' && releases.some(replacerOf(successor.Number)))
+    throw controlError('stack-conflict', {
+      reason: advise`the snapshots belong to revision ${successor.Number}, which is revision ${number} with later changes; run: ${{ Kind: 'roll-back-stack', Stack: Spec.Name, Revision: successor.Number, WithData: true }}`,
+    });
   if (release?.Snapshots === undefined)
     throw refuse(
       `no release has taken snapshots of revision ${number}, which needs the label ruche.volume.snapshots and volumes that belong to this stack and are not shared with another`,

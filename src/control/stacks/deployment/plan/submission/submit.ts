@@ -39,6 +39,7 @@ import type { PlanInputs, PlanRequest } from '../inputs.ts';
 import { planRegrouping } from '../placement/regrouping.ts';
 import type { ProposedRevision } from '../proposed-revision.ts';
 import { chooseFallback, findLeftovers, isStackReady, touchedData, withAdoptedData } from '../rollback/fallback.ts';
+import { withNewPasswords } from '../rollback/new-passwords.ts';
 import { convertedDataWarnings, missingImageRefusals, repeatedRunQuestions } from '../rollback/rollback-warnings.ts';
 import { dataStopsOf, freeSpaceNotes, planData } from '../volumes/data-steps.ts';
 import { planDatabases } from '../volumes/database-files.ts';
@@ -52,6 +53,8 @@ import { blockedUpdateWarnings } from './replace-blocked-deployment.ts';
 import { expiredRecords, keptJobResults, newRevisions, revisionCreation } from './revision-history.ts';
 import { hasSameRecord } from './same-record.ts';
 import { hasNothingToProve, unprovenServices } from './unproven-services.ts';
+
+const KEPT_PASSWORD_NOTE = 'The database already has the new password, so a rollback of this release keeps it.';
 
 export interface Submission {
   readonly changes: readonly ServiceChange[];
@@ -101,7 +104,8 @@ export function decideSubmission(
     request.kind !== 'removal' || request.forgetsVolumes === true || request.removesVolumes === true,
   );
   if (proposed.origin !== 'removal') checkNoRecovery(view, name);
-  const fallback = origin === 'removal' ? undefined : withAdoptedData(proposed, chooseFallback(proposed, stored, now));
+  const running = origin === 'removal' ? undefined : withAdoptedData(proposed, chooseFallback(proposed, stored, now));
+  const fallback = withNewPasswords(proposed, running, inputs.passwords);
   caller.authorizeRevision(proposed, fallback?.content);
 
   const lock = lockAgainstOperations(view, name, now);
@@ -143,6 +147,7 @@ export function decideSubmission(
     ...outageWarnings(view, name, changes, baselines),
     ...writeWarnings.map(withNamedSubject),
   ];
+  if (fallback !== running) findings.push(...findingsAbout('note', name, { data: [KEPT_PASSWORD_NOTE] }));
   if (origin === 'rollback')
     findings.push(
       ...convertedDataWarnings(proposed, changes),
