@@ -463,7 +463,7 @@ export {
   withoutReplacedValues,
   withoutVariables,
 } from './stacks/deployment/index.ts';
-export { hasDockerEngine } from './stacks/deployment/plan/placement/engine-names.ts';
+export { checkEngineNames, hasDockerEngine } from './stacks/deployment/plan/placement/engine-names.ts';
 export { stackOf, stackOfTask } from './stacks/deployment/stack-of.ts';
 export { type PreviewBudget, previewDiskBudgets } from './stacks/previews/eviction.ts';
 export { previewRemovalJob } from './stacks/previews/removal-job.ts';

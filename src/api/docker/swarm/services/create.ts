@@ -1,5 +1,5 @@
 import { sanitizeText } from '../../../../base/index.ts';
-import { serviceCreation } from '../../../../control/index.ts';
+import { checkEngineNames, serviceCreation } from '../../../../control/index.ts';
 import { commitWrite } from '../../../access/commit-write.ts';
 import { readServiceSpec, registryCredentials } from '../../../access/requests.ts';
 import type { Exchange } from '../../../http/exchange.ts';
@@ -20,9 +20,11 @@ export async function createService(ports: ApiPorts, exchange: Exchange): Promis
     findNetwork: networkLookup(exchange),
     latestPin: await findLatestPin(ports, spec, exchange),
   };
-  const { id, name, warnings } = await commitWrite(ports, exchange, 'the service', (view, context) =>
-    serviceCreation(view, request, context),
-  );
+  const { id, name, warnings } = await commitWrite(ports, exchange, 'the service', (view, context) => {
+    const write = serviceCreation(view, request, context);
+    checkEngineNames(view, write);
+    return write;
+  });
   exchange.subject = { id, name };
   if (warnings.length > 0) return json({ ID: id, Warnings: warnings.map(({ message }) => sanitizeText(message)) }, 201);
   return json(exchange.apiMinor >= WARNINGS_SINCE_MINOR ? { ID: id, Warnings: null } : { ID: id }, 201);

@@ -1,5 +1,5 @@
 import { sanitizeText } from '../../../../base/index.ts';
-import { needsResolution, serviceRollback, serviceUpdate } from '../../../../control/index.ts';
+import { checkEngineNames, needsResolution, serviceRollback, serviceUpdate } from '../../../../control/index.ts';
 import { acceptServiceSpec, type PullCredentials, type Service } from '../../../../model/index.ts';
 import { commitWrite } from '../../../access/commit-write.ts';
 import { checkKeptUpload } from '../../../access/image-rules.ts';
@@ -40,6 +40,7 @@ export async function updateService(ports: ApiPorts, exchange: Exchange): Promis
       return write;
     }
     const write = serviceUpdate(view, service, { spec, credentials, permissions, findNetwork, latestPin }, context);
+    checkEngineNames(view, write);
     // The stored form of the spec has resolved its references and marked its volumes.
     for (const change of write.transaction.changes)
       if (change.kind === 'put' && change.table === 'service')

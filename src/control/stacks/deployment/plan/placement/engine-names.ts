@@ -12,6 +12,7 @@ import {
   joinsIngress,
   matchesConstraints,
   matchesHostname,
+  modelError,
   type NetworkId,
   type Node,
   type ServiceSpec,
@@ -19,7 +20,7 @@ import {
 } from '../../../../../model/index.ts';
 import type { View } from '../../../../../store/index.ts';
 import { constraintsOf } from '../../../../replicas/tasks/index.ts';
-import { type Finding, finding } from '../../../../runtime/write-context.ts';
+import { type Finding, finding, type Write } from '../../../../runtime/write-context.ts';
 import { nameOfSpec, stackOfSpec } from '../../revisions/lookup.ts';
 import { wordsOf } from '../../revisions/service-names.ts';
 import { type ProposedRevision, withFindings } from '../proposed-revision.ts';
@@ -50,10 +51,38 @@ export function hasDockerEngine({ Description }: Node): boolean {
 
 export function withEngineNameRefusals(proposed: ProposedRevision): ProposedRevision {
   const { view, stack, content, kept } = proposed;
+  const specs = content.Services.map(({ Spec }) => Spec);
+  const refusals = findRefusals(view, stack, specs).filter(({ subject }) => !kept?.has(subject));
+  return withFindings(proposed, refusals);
+}
+
+/**
+ * Applies the same rule to the write of one service through the Docker API. A clash that exists already must not block
+ * an update.
+ *
+ * @throws {RucheError} `spec-unusable`
+ */
+export function checkEngineNames(view: View, { transaction }: Write): void {
+  if ([...view.list('network')].every(({ Spec }) => isClusterWide(Spec))) return;
+  for (const change of transaction.changes) {
+    if (change.kind !== 'put' || change.table !== 'service') continue;
+    const { ID, Spec } = change.object;
+    const stack = stackOfSpec(Spec);
+    const own = [...view.list('service')].filter((service) => stackOfSpec(service.Spec) === stack);
+    const before = own.map((service) => service.Spec);
+    const after = [...own.filter((service) => service.ID !== ID).map((service) => service.Spec), Spec];
+    const known = new Set(findRefusals(view, stack, before).map(({ message }) => message));
+    const added = findRefusals(view, stack, after).find(({ message }) => !known.has(message));
+    if (added !== undefined) throw modelError('spec-unusable', { reason: added.message });
+  }
+}
+
+/** @param specs All services of the stack. Those without a stack count as one. */
+function findRefusals(view: View, stack: string | undefined, specs: readonly ServiceSpec[]): Finding[] {
   const nodes = [...view.list('node')].filter(hasDockerEngine);
-  if (nodes.length === 0) return proposed;
+  if (nodes.length === 0) return [];
   const live = Array.from(view.list('service'), ({ Spec }) => Spec);
-  const own = content.Services.map(({ Spec }) => describe(view, Spec, stack));
+  const own = specs.map((spec) => describe(view, spec, stack));
   const foreign = live.filter((spec) => stackOfSpec(spec) !== stack);
   const others = foreign.map((spec) => describe(view, spec, stackOfSpec(spec)));
   const all = [...own, ...others];
@@ -61,13 +90,9 @@ export function withEngineNameRefusals(proposed: ProposedRevision): ProposedRevi
     ...own.flatMap((client) => findClashes(client, others, all)),
     ...others.flatMap((client) => findClashes(client, own, all)),
   ];
-  const refusals = clashes
+  return clashes
     .filter(({ client, intruder }) => nodes.some((node) => mayRunOn(client, node) && mayRunOn(intruder, node)))
     .map((clash) => refuse(clash, stack));
-  return withFindings(
-    proposed,
-    refusals.filter(({ subject }) => !kept?.has(subject)),
-  );
 }
 
 function describe(view: View, spec: ServiceSpec, stack: string | undefined): NamedService {
@@ -127,7 +152,7 @@ function findClashes(client: NamedService, candidates: readonly NamedService[], 
 }
 
 /** The message names no service of another stack, because the user may not be allowed to see it. */
-function refuse({ client, intruder, name, isHostname }: Clash, stack: string): Finding {
+function refuse({ client, intruder, name, isHostname }: Clash, stack: string | undefined): Finding {
   const isOwnName = intruder.stack === stack;
   const subject = nameOfSpec((isOwnName ? intruder : client).spec);
   const problem = isOwnName
@@ -135,7 +160,7 @@ function refuse({ client, intruder, name, isHostname }: Clash, stack: string): F
     : `it is on a node-local network, so a Docker Engine would resolve ${name} to a task of another stack`;
   const separation =
     'keep the two on different nodes with "constraints: [node.hostname == NODE]" under deploy.placement';
-  const uniqueHostname = `${stack}-${name.replaceAll('.', '-').replaceAll('#', '{{.Task.Slot}}')}`;
+  const uniqueHostname = `${stack ?? subject}-${name.replaceAll('.', '-').replaceAll('#', '{{.Task.Slot}}')}`;
   const renaming =
     isOwnName && isHostname ? `write "hostname: ${uniqueHostname}"` : 'use another name in one of the stacks';
   return finding('refusal', 'shared-name', subject, `${subject}: ${problem}; ${renaming}, or ${separation}`);
