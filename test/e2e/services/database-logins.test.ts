@@ -15,7 +15,7 @@ describe('a changed password', { ...requiresRestic, ...requiresPostgres, ...requ
   let swarm: LabSwarm;
   let directory: string;
   const socket = () => swarm.socketOf('node1');
-  const { ruche, runningTask } = commandsOn(socket);
+  const { docker, ruche, runningTask, tryRuche } = commandsOn(socket);
 
   beforeAll(async () => {
     directory = await mkdtemp(join(tmpdir(), 'ruche-logins-'));
@@ -29,7 +29,7 @@ describe('a changed password', { ...requiresRestic, ...requiresPostgres, ...requ
     await rm(directory, { recursive: true, force: true });
   });
 
-  test.each([
+  const servers = [
     {
       stack: 'postgres',
       image: 'postgres:15',
@@ -37,6 +37,7 @@ describe('a changed password', { ...requiresRestic, ...requiresPostgres, ...requ
       volume: 'data:/var/lib/postgresql/data',
       variable: 'POSTGRES_PASSWORD',
       alter: `psql -U postgres -c "alter user postgres password '$1'"`,
+      login: 'PGPASSWORD=$0 psql -h $(hostname -i | cut -d" " -f1) -U postgres -w -c "select 1"',
     },
     {
       stack: 'mariadb',
@@ -45,8 +46,11 @@ describe('a changed password', { ...requiresRestic, ...requiresPostgres, ...requ
       volume: 'data:/var/lib/mysql',
       variable: 'MYSQL_ROOT_PASSWORD',
       alter: `MYSQL_PWD=$0 mariadb -uroot -e "alter user root@localhost identified by '$1'"`,
+      login: 'MYSQL_PWD=$0 mariadb -uroot -e "select 1"',
     },
-  ])('is refused until $image has it', async ({ stack, image, importImage, volume, variable, alter }) => {
+  ];
+
+  test.each(servers)('is refused until $image has it', async ({ stack, image, importImage, volume, variable, alter }) => {
     const service = `${stack}_db`;
     async function deploy(environment: object): Promise<string> {
       const db = { image, environment: { MYSQL_DATABASE: 'shop', ...environment }, volumes: [volume], secrets: ['pw'] };
@@ -85,5 +89,52 @@ describe('a changed password', { ...requiresRestic, ...requiresPostgres, ...requ
 
     await ruche(`scale --yes ${service}=0`);
     await expect(deploy({ [variable]: 'unchecked' })).resolves.toContain('only when it creates the data');
+  });
+
+  test.each(servers)('of $image survives rollbacks and "docker stack rm"', async (server) => {
+    const { image, volume, variable, alter, login } = server;
+    const stack = `kept${server.stack}`;
+    const project = await mkdtemp(join(directory, stack));
+    /** The client exits if its release is `broken`, or its secret is. */
+    async function deploy(password: string, release: string) {
+      const db = { image, environment: { [`${variable}_FILE`]: '/run/secrets/pw' }, volumes: [volume], secrets: ['pw'] };
+      const script = 'echo $$RELEASE $$(cat /run/secrets/pw) | grep -q broken && exit 1; exec sleep 1000';
+      const environment = { RELEASE: release, URL: `db://app:\${PASSWORD}@db` };
+      const client = { image: 'busybox', init: true, command: ['sh', '-c', script], environment, secrets: ['pw'] };
+      const services = { db: withShortMonitor(db), web: { ...client, restart: 'always' } };
+      const file = { services, volumes: { data: {} }, secrets: { pw: { environment: 'PASSWORD' } } };
+      await writeFile(join(project, 'compose.yaml'), JSON.stringify(file));
+      await writeFile(join(project, '.env'), `PASSWORD=${password}\n`);
+      return await tryRuche(`deploy --yes --pull never --name ${stack} -f ${project}/compose.yaml`);
+    }
+    const inDatabase = (...args: string[]) => ruche(`exec -n ${stack}_db sh -c`, args);
+    const inClient = (script: string) => ruche(`exec -n ${stack}_web sh -c`, [script]);
+    async function expectPassword(password: string): Promise<void> {
+      expect(await inDatabase('cat /run/secrets/pw')).toBe(password);
+      await inDatabase(login, password);
+    }
+
+    await server.importImage(socket());
+    expect(await deploy('first', 'good')).toMatchObject({ status: 0 });
+    await inDatabase(alter, 'first', 'second');
+    const failed = await deploy('second', 'broken');
+    expect(failed).toMatchObject({ status: 1, stdout: expect.stringContaining('a rollback of this release keeps it') });
+    expect(failed.stdout + failed.stderr).not.toContain('--data');
+    expect(await inClient('echo $RELEASE $URL $(cat /run/secrets/pw)')).toBe('good db://app:second@db second');
+    await expectPassword('second');
+    expect(await deploy('second', 'fixed')).toMatchObject({ status: 0 });
+
+    await inDatabase(alter, 'second', 'broken');
+    await writeFile(join(project, 'pw'), 'broken');
+    await expect(ruche(`secret rotate ${stack}_pw ${project}/pw`)).rejects.toThrow('was not rolled back');
+    await expectPassword('broken');
+    await inDatabase(alter, 'broken', 'third');
+    await writeFile(join(project, 'pw'), 'third');
+    await ruche(`secret rotate ${stack}_pw ${project}/pw`);
+
+    await docker(`stack rm ${stack}`);
+    expect(await docker('secret ls')).not.toContain(stack);
+    expect(await deploy('second', 'fixed')).toMatchObject({ status: 0 });
+    await expectPassword('third');
   });
 });
