@@ -236,6 +236,7 @@ export const objects: { readonly [T in WritableTable]: WithFullInternal<Tables[T
       Revision: 1,
       Data: 'c2VjcmV0',
       VersionOf: 'password',
+      IsHidden: true,
       Rotation: { Of: 'password', Replaces: ['old'], RetiredContents: ['0123456789abcdef'] },
     },
   },
@@ -246,6 +247,7 @@ export const objects: { readonly [T in WritableTable]: WithFullInternal<Tables[T
     Internal: {
       Revision: 1,
       VersionOf: 'site',
+      IsHidden: true,
       Rotation: {
         Of: 'site',
         Replaces: ['old'],

@@ -50,46 +50,58 @@ describe('a changed password', { ...requiresRestic, ...requiresPostgres, ...requ
     },
   ];
 
-  test.each(servers)('is refused until $image has it', async ({ stack, image, importImage, volume, variable, alter }) => {
-    const service = `${stack}_db`;
-    async function deploy(environment: object): Promise<string> {
-      const db = { image, environment: { MYSQL_DATABASE: 'shop', ...environment }, volumes: [volume], secrets: ['pw'] };
-      const file = { services: { db: withShortMonitor(db) }, volumes: { data: {} }, secrets: { pw: { file: './pw' } } };
-      await writeFile(join(directory, 'compose.yaml'), JSON.stringify(file));
-      return await ruche(`deploy --yes --pull never --name ${stack} -f ${directory}/compose.yaml`);
-    }
-    const fromFile = { [`${variable}_FILE`]: '/run/secrets/pw' };
-    const rotate = () => ruche(`secret rotate ${stack}_pw ${directory}/pw`);
-    const refusal = `rejects a login with the new ${variable}`;
+  test.each(servers)(
+    'is refused until $image has it',
+    async ({ stack, image, importImage, volume, variable, alter }) => {
+      const service = `${stack}_db`;
+      async function deploy(environment: object): Promise<string> {
+        const db = {
+          image,
+          environment: { MYSQL_DATABASE: 'shop', ...environment },
+          volumes: [volume],
+          secrets: ['pw'],
+        };
+        const file = {
+          services: { db: withShortMonitor(db) },
+          volumes: { data: {} },
+          secrets: { pw: { file: './pw' } },
+        };
+        await writeFile(join(directory, 'compose.yaml'), JSON.stringify(file));
+        return await ruche(`deploy --yes --pull never --name ${stack} -f ${directory}/compose.yaml`);
+      }
+      const fromFile = { [`${variable}_FILE`]: '/run/secrets/pw' };
+      const rotate = () => ruche(`secret rotate ${stack}_pw ${directory}/pw`);
+      const refusal = `rejects a login with the new ${variable}`;
 
-    await importImage(socket());
-    await writeFile(join(directory, 'pw'), 'second $one\n');
-    await deploy({ [variable]: 'first' });
-    const task = await runningTask(service);
-    await expect(deploy({ [variable]: 'other' })).rejects.toThrow(refusal);
-    await expect(deploy(fromFile)).rejects.toThrow(refusal);
-    if (stack === 'postgres')
-      await expect(deploy({ [variable]: 'first', POSTGRES_USER: 'app' })).rejects.toThrow('new POSTGRES_USER');
-    expect(await runningTask(service)).toEqual(task);
+      await importImage(socket());
+      await writeFile(join(directory, 'pw'), 'second $one\n');
+      await deploy({ [variable]: 'first' });
+      const task = await runningTask(service);
+      await expect(deploy({ [variable]: 'other' })).rejects.toThrow(refusal);
+      await expect(deploy(fromFile)).rejects.toThrow(refusal);
+      if (stack === 'postgres')
+        await expect(deploy({ [variable]: 'first', POSTGRES_USER: 'app' })).rejects.toThrow('new POSTGRES_USER');
+      expect(await runningTask(service)).toEqual(task);
 
-    await ruche(`exec -n ${service} sh -c`, [alter, 'first', 'second $one']);
-    expect(await deploy(fromFile)).not.toContain('only when it creates the data');
+      await ruche(`exec -n ${service} sh -c`, [alter, 'first', 'second $one']);
+      expect(await deploy(fromFile)).not.toContain('only when it creates the data');
 
-    await writeFile(join(directory, 'pw'), 'third\n');
-    await expect(rotate()).rejects.toThrow(refusal);
-    await ruche(`exec -n ${service} sh -c`, [alter, 'second $one', 'third']);
-    if (stack === 'mariadb') {
-      const remote = `MYSQL_PWD=third mariadb -uroot -e "create or replace user root@'%' identified by '$0'"`;
-      await ruche(`exec -n ${service} sh -c`, [remote, 'second $one']);
+      await writeFile(join(directory, 'pw'), 'third\n');
       await expect(rotate()).rejects.toThrow(refusal);
-      await ruche(`exec -n ${service} sh -c`, [remote, 'third']);
-    }
-    await rotate();
-    await ruche(`backup now ${service} --dump`);
+      await ruche(`exec -n ${service} sh -c`, [alter, 'second $one', 'third']);
+      if (stack === 'mariadb') {
+        const remote = `MYSQL_PWD=third mariadb -uroot -e "create or replace user root@'%' identified by '$0'"`;
+        await ruche(`exec -n ${service} sh -c`, [remote, 'second $one']);
+        await expect(rotate()).rejects.toThrow(refusal);
+        await ruche(`exec -n ${service} sh -c`, [remote, 'third']);
+      }
+      await rotate();
+      await ruche(`backup now ${service} --dump`);
 
-    await ruche(`scale --yes ${service}=0`);
-    await expect(deploy({ [variable]: 'unchecked' })).resolves.toContain('only when it creates the data');
-  });
+      await ruche(`scale --yes ${service}=0`);
+      await expect(deploy({ [variable]: 'unchecked' })).resolves.toContain('only when it creates the data');
+    },
+  );
 
   test.each(servers)('of $image survives rollbacks and "docker stack rm"', async (server) => {
     const { image, volume, variable, alter, login } = server;
@@ -97,7 +109,12 @@ describe('a changed password', { ...requiresRestic, ...requiresPostgres, ...requ
     const project = await mkdtemp(join(directory, stack));
     /** The client exits if its release is `broken`, or its secret is. */
     async function deploy(password: string, release: string) {
-      const db = { image, environment: { [`${variable}_FILE`]: '/run/secrets/pw' }, volumes: [volume], secrets: ['pw'] };
+      const db = {
+        image,
+        environment: { [`${variable}_FILE`]: '/run/secrets/pw' },
+        volumes: [volume],
+        secrets: ['pw'],
+      };
       const script = 'echo $$RELEASE $$(cat /run/secrets/pw) | grep -q broken && exit 1; exec sleep 1000';
       const environment = { RELEASE: release, URL: `db://app:\${PASSWORD}@db` };
       const client = { image: 'busybox', init: true, command: ['sh', '-c', script], environment, secrets: ['pw'] };

@@ -147,8 +147,8 @@ async function submit(
   const requestsUpgrade = request.kind === 'deploy' && Boolean(request.sent.UpgradedData?.length);
   const passwords = await findPlannedPasswords(ports, draft, signal);
   const gathered = { running, databases, passwords, ...(volumeSteps.length > 0 && { volumeSteps }) };
-  const concernsDatabases = Boolean(databases?.servers.size) || requestsUpgrade || passwords.length > 0;
-  const isComplete = running === undefined && volumeSteps.length === 0 && !concernsDatabases;
+  const gatheredItems = volumeSteps.length + passwords.length;
+  const isComplete = running === undefined && gatheredItems === 0 && !databases?.servers.size && !requestsUpgrade;
   const planned = isComplete ? draft : decide(requireManager(swarm).view(), requireManager(swarm).storeNow(), gathered);
   const described = describePlan(planned, showsValues);
   const outdated = () => apiError('stack-plan-outdated', { name: described.Stack });

@@ -28,7 +28,10 @@ export function payloadCreation(view: View, table: PayloadKind, requested: Secre
   const { Name: name = '' } = Spec;
   const [namesake] = view.byName(table, name);
   if (namesake !== undefined)
-    throw controlError(namesake.Internal.IsHidden ? 'payload-name-kept' : 'payload-name-taken', { object: table, name });
+    throw controlError(namesake.Internal.IsHidden ? 'payload-name-kept' : 'payload-name-taken', {
+      object: table,
+      name,
+    });
   const id = newId(context.random);
   const meta = initialMeta(view, context.now);
   // A secret's data is stored under `Internal`, which never reaches clients.

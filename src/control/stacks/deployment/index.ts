@@ -111,7 +111,12 @@ export { upgradedSince } from './revisions/upgraded-data.ts';
 export { adviseMembers, awaitsCheck } from './rollout/cluster-members.ts';
 export { type CompareSnapshots, dataComparisonJob } from './rollout/data-comparison.ts';
 export { templateOfUpgrade } from './rollout/data-upgrade.ts';
-export { cancelDeployment, describeDataRollback, describeNewLogins, stopDeployment } from './rollout/fail-deployment.ts';
+export {
+  cancelDeployment,
+  describeDataRollback,
+  describeNewLogins,
+  stopDeployment,
+} from './rollout/fail-deployment.ts';
 export {
   awaitsFailureLog,
   FAILURE_LOG_LINES,

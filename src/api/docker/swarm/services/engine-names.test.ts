@@ -13,9 +13,10 @@ test('the Docker API refuses a name that a Docker Engine would confuse, unless t
       }));
       return { preconditions: [], changes: nodes.map((node) => put('node', node)) };
     }, new AbortController().signal);
-  const onLan = (name: string, alias: string) => stackService(name, {}, { Networks: [{ Target: 'lan', Aliases: [alias] }] });
+  const onLan = (name: string, alias: string) =>
+    stackService(name, {}, { Networks: [{ Target: 'lan', Aliases: [alias] }] });
   const create = (spec: object) => api.root('POST', '/services/create', spec);
-  async function update(spec: { Name: string }) {
+  async function update(spec: { Name: string; Mode?: object }) {
     const { Version } = await api.root('GET', `/services/${spec.Name}`);
     await api.root('POST', `/services/${spec.Name}/update?version=${Version.Index}`, spec);
   }

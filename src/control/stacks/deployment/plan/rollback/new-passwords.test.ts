@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { ComposeWorld, POSTGRES } from '../../../../../../test/support/control/compose-world.ts';
 import { payloadFiles, payloadReader, payloadText } from '../../../../../model/index.ts';
@@ -61,7 +61,7 @@ test('a password that the server has not confirmed is rolled back, with the advi
   const world = start();
   release(world, 'n3w/pass', 'crash:1');
   expect(world.containerOf('db').Env).toContain('POSTGRES_PASSWORD=postgres');
-  expect(world.record.Notes?.join()).toContain('new login for the database in the volume shop_data');
+  expect(world.record.Notes?.join()).toContain('new login for the database in volume shop_data');
   expect(world.record.Remedies).toEqual([{ Kind: 'deploy' }]);
 });
 

@@ -116,7 +116,9 @@ export function differsOnlyInPasswords(older: string, newer: string, passwords: 
     .sort((a, b) => b.before.length + b.after.length - a.before.length - a.after.length);
   let [olderAt, newerAt] = [0, 0];
   while (olderAt < older.length || newerAt < newer.length) {
-    const form = forms.find(({ before, after }) => older.startsWith(before, olderAt) && newer.startsWith(after, newerAt));
+    const form = forms.find(
+      ({ before, after }) => older.startsWith(before, olderAt) && newer.startsWith(after, newerAt),
+    );
     if (form === undefined && older[olderAt] !== newer[newerAt]) return false;
     olderAt += form?.before.length ?? 1;
     newerAt += form?.after.length ?? 1;
