@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { ComposeWorld, POSTGRES } from '../../test/support/control/compose-world.ts';
 import { RouteWorld, routed } from '../../test/support/control/route-world.ts';
 import { service } from '../../test/support/control/stack-world.ts';
 import { acceptStackRequest, putIfUnchanged } from '../control/index.ts';
@@ -6,6 +7,7 @@ import { runToCompletion } from '../control/runtime/steps.ts';
 import { type ManagerProbe, type Node, type NodeId, Permissions, STACK_LABEL, stackId } from '../model/index.ts';
 import { assessCluster } from './cluster-status.ts';
 import { findingsOf } from './findings.ts';
+import { errorProblems } from './outages.ts';
 
 const staysOnNode = { Labels: { 'ruche.unreachable.timeout': '1h' } };
 
@@ -210,4 +212,20 @@ test('a crashing preview is listed last, and affects neither the health, the dia
   });
   site.loseNode(site.nodeOf('db'));
   expect(site.assess().Services.Unconverged.map(({ Service }) => Service.Stack)).toEqual(['shop', preview]);
+});
+
+test('errors after the rollback of a new database password get the advice of its result', () => {
+  const world = new ComposeWorld({ db: { ...POSTGRES, databaseVersion: '17' } });
+  const project = (POSTGRES_PASSWORD: string, image: string) => ({
+    db: { volumes: [`data:${POSTGRES.dataDirectory}`], environment: { POSTGRES_PASSWORD } },
+    app: { image, deploy: { labels: { 'ruche.http.r0.host': 'a.test', 'ruche.http.r0.port': '80' } } },
+  });
+  world.up(project('old', 'app:1'));
+  world.up(project('new', 'crash:1'), { state: 'rolled-back' });
+  const proxy = { Ports: [80], FailingRoutes: [{ ServiceID: world.named('app').ID, Name: 'r0' }] };
+  world.changeNode(world.addNode().ID, (node) => ({ ...node, Description: { Internal: { Proxy: proxy } } }));
+  const advice = world.record.Notes?.find((note) => note.includes('needs no rollback of the data'));
+  expect(errorProblems(world.view, world.view, Date.parse(world.record.EndedAt ?? ''))).toMatchObject([
+    { Message: expect.stringContaining(`after the rollback of revision 2. ${advice}`) },
+  ]);
 });
