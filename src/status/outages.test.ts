@@ -220,6 +220,7 @@ test('errors after the rollback of a new database password get the advice of its
     db: { volumes: [`data:${POSTGRES.dataDirectory}`], environment: { POSTGRES_PASSWORD } },
     app: { image, deploy: { labels: { 'ruche.http.r0.host': 'a.test', 'ruche.http.r0.port': '80' } } },
   });
+  world.changeSettings({ Labels: { 'ruche.ingress.enabled': 'true' } });
   world.up(project('old', 'app:1'));
   world.up(project('new', 'crash:1'), { state: 'rolled-back' });
   const proxy = { Ports: [80], FailingRoutes: [{ ServiceID: world.named('app').ID, Name: 'r0' }] };

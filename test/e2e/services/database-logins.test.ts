@@ -111,7 +111,7 @@ describe('a changed password', { ...requiresRestic, ...requiresPostgres, ...requ
     async function deploy(password: string, release: string) {
       const db = {
         image,
-        environment: { [`${variable}_FILE`]: '/run/secrets/pw' },
+        environment: { MYSQL_DATABASE: 'shop', [`${variable}_FILE`]: '/run/secrets/pw' },
         volumes: [volume],
         secrets: ['pw'],
       };

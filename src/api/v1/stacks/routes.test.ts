@@ -416,7 +416,8 @@ test("only an administrator's deployment enables the ingress, and a dry run does
 test('a rotation survives "docker stack rm", out of sight and only for its own stack', async () => {
   const Secrets = [{ SecretName: 'shop_key', File: { Name: 'key' } }];
   const project = { ...web({ Secrets }), Secrets: [{ Name: 'shop_key', Labels, Data: btoa('first') }] };
-  const listed = async () => (await api.root('GET', '/secrets')).map(({ Spec }: { Spec: { Name: string } }) => Spec.Name);
+  const listed = async () =>
+    (await api.root('GET', '/secrets')).map(({ Spec }: { Spec: { Name: string } }) => Spec.Name);
   const stored = () => api.swarm.manager()?.view().byName('secret', 'shop_key.v2');
   async function removeWithDocker(...secrets: string[]) {
     await api.root('DELETE', '/services/shop_web');
