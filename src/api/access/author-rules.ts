@@ -37,7 +37,7 @@ export function checkAuthors(view: View, proposed: ProposedRevision): void {
 
 /**
  * Reports whether the inputs that a deployment takes from the cluster may also reach the running versions of its services.
- * They may not if one of those has a privilege that an author lacks, and that the release gives up.
+ * They may not if one of those has a privilege that an author does not have, and that the release drops.
  */
 export function authorsCoverLiveServices({ view, stack, content, inherited = [] }: ProposedRevision): boolean {
   const live = servicesOfStack(view, stack);

@@ -49,7 +49,7 @@ async function listData(ports: ApiPorts, exchange: Exchange, table: PayloadKind)
 
 async function inspectData(ports: ApiPorts, exchange: Exchange, table: PayloadKind): Promise<ApiResponse> {
   const view = await consistentView(ports.swarm, exchange.signal);
-  const object = requireShown(table, findObject(view, table, exchange.param('id')), exchange);
+  const object = requireVisible(table, findObject(view, table, exchange.param('id')), exchange);
   return json(present(table, object, exchange.apiMinor));
 }
 
@@ -65,7 +65,7 @@ async function updateData(ports: ApiPorts, exchange: Exchange, table: PayloadKin
   const requested = await readSpec(exchange, table);
   const index = parseVersionParam(exchange.query, table);
   await commitWrite(ports, exchange, `the ${table}`, (view) => {
-    const stored = requireShown(table, findSubject(view, table, exchange), exchange);
+    const stored = requireVisible(table, findSubject(view, table, exchange), exchange);
     // As in Swarm, a forbidden change is reported before a stale version.
     const transaction = payloadUpdate(table, stored, requested);
     if (index !== stored.Version.Index) throw apiError('update-out-of-sequence');
@@ -76,12 +76,12 @@ async function updateData(ports: ApiPorts, exchange: Exchange, table: PayloadKin
 
 async function deleteData(ports: ApiPorts, exchange: Exchange, table: PayloadKind): Promise<ApiResponse> {
   await commit(ports.swarm, exchange.signal, `the ${table}`, (view) =>
-    requestedPayloadRemoval(view, table, requireShown(table, findSubject(view, table, exchange), exchange)),
+    requestedPayloadRemoval(view, table, requireVisible(table, findSubject(view, table, exchange), exchange)),
   );
   return empty(204);
 }
 
-function requireShown(table: PayloadKind, object: Secret | Config, exchange: Exchange): Secret | Config {
+function requireVisible(table: PayloadKind, object: Secret | Config, exchange: Exchange): Secret | Config {
   if (object.Internal.IsHidden) throw controlError('object-not-found', { object: table, id: exchange.param('id') });
   return object;
 }

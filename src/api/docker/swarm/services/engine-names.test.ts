@@ -24,10 +24,10 @@ test('the Docker API refuses a name that a Docker Engine would confuse, unless t
   await api.root('POST', '/networks/create', { Name: 'lan', Driver: 'bridge', Scope: 'swarm' });
   for (const key of ['web', 'api']) await create(onLan(`prod_${key}`, key));
 
-  const refusal = 'would resolve api to this service';
-  await expect(create(onLan('stage_api', 'api'))).rejects.toThrow(refusal);
+  const message = 'would resolve api to this service';
+  await expect(create(onLan('stage_api', 'api'))).rejects.toThrow(message);
   await create(onLan('stage_api', 'stage-api'));
-  await expect(update(onLan('stage_api', 'api'))).rejects.toThrow(refusal);
+  await expect(update(onLan('stage_api', 'api'))).rejects.toThrow(message);
 
   await useEngine('28.0.0+ruche.0.7.0');
   await update(onLan('stage_api', 'api'));

@@ -79,7 +79,7 @@ function managed(
   { Name = '', Labels = {} }: ConfigSpec,
   preconditions: Transaction['preconditions'],
 ): PayloadVersion {
-  const { IsHidden: _shown, ...rest } = payload.Internal;
+  const { IsHidden: _dropped, ...rest } = payload.Internal;
   const Internal = { ...rest, VersionOf: Name };
   // The copy keeps the type of `payload`, which belongs to the table `kind`.
   const object = { ...payload, Spec: { ...payload.Spec, Labels }, Internal } as Payload;

@@ -52,7 +52,7 @@ export function hasDockerEngine({ Description }: Node): boolean {
 export function withEngineNameRefusals(proposed: ProposedRevision): ProposedRevision {
   const { view, stack, content, kept } = proposed;
   const specs = content.Services.map(({ Spec }) => Spec);
-  const refusals = findRefusals(view, stack, specs).filter(({ subject }) => !kept?.has(subject));
+  const refusals = checkStack(view, stack, specs).filter(({ subject }) => !kept?.has(subject));
   return withFindings(proposed, refusals);
 }
 
@@ -71,14 +71,14 @@ export function checkEngineNames(view: View, { transaction }: Write): void {
     const own = [...view.list('service')].filter((service) => stackOfSpec(service.Spec) === stack);
     const before = own.map((service) => service.Spec);
     const after = [...own.filter((service) => service.ID !== ID).map((service) => service.Spec), Spec];
-    const known = new Set(findRefusals(view, stack, before).map(({ message }) => message));
-    const added = findRefusals(view, stack, after).find(({ message }) => !known.has(message));
+    const known = new Set(checkStack(view, stack, before).map(({ message }) => message));
+    const added = checkStack(view, stack, after).find(({ message }) => !known.has(message));
     if (added !== undefined) throw modelError('spec-unusable', { reason: added.message });
   }
 }
 
 /** @param specs All services of the stack. Those without a stack count as one. */
-function findRefusals(view: View, stack: string | undefined, specs: readonly ServiceSpec[]): Finding[] {
+function checkStack(view: View, stack: string | undefined, specs: readonly ServiceSpec[]): Finding[] {
   const nodes = [...view.list('node')].filter(hasDockerEngine);
   if (nodes.length === 0) return [];
   const live = Array.from(view.list('service'), ({ Spec }) => Spec);

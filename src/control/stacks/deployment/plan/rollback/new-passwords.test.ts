@@ -2,6 +2,8 @@ import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { ComposeWorld, POSTGRES } from '../../../../../../test/support/control/compose-world.ts';
 import { payloadFiles, payloadReader, payloadText } from '../../../../../model/index.ts';
+import { withLatestRecord } from '../../revisions/lookup.ts';
+import { dataRollbackTarget } from '../../rollout/release-snapshots.ts';
 import { differsOnlyInPasswords } from './new-passwords.ts';
 
 const replaced = [{ before: 'postgres', after: 'n3w/pass' }];
@@ -55,6 +57,15 @@ test('a manual rollback of that release keeps the password too', () => {
   world.passwords = undefined;
   expect(world.rollBack().State).toBe('succeeded');
   expectFirstReleaseWithNewPassword(world);
+});
+
+test('a rollback with data to the revision with the old password names the one that has the snapshots', () => {
+  const world = start();
+  world.passwords = replaced;
+  release(world, 'n3w/pass', 'web:2');
+  const stack = withLatestRecord(world.stack, { Snapshots: [] });
+  expect(() => dataRollbackTarget(stack, stack.History[0])).toThrow('run: ruche rollback shop 2 --data');
+  expect(dataRollbackTarget(stack, stack.History[1]).number).toBe(2);
 });
 
 test('a password that the server has not confirmed is rolled back, with the advice to deploy a fix', () => {
