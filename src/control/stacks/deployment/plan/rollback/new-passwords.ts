@@ -55,6 +55,12 @@ export function withNewPasswords(
   return { ...fallback, number: undefined, content: merged };
 }
 
+/** Returns the line of a plan about the result of `withNewPasswords`, if that has changed the fallback. */
+export function describeNewPasswords(original: Fallback | undefined, result: Fallback | undefined): string[] {
+  if (result === original) return [];
+  return ['The database already has the new password, so a rollback of this release keeps it.'];
+}
+
 function mergeSpec(view: View, spec: ServiceSpec, released: ServiceSpec | undefined, compare: Comparison): ServiceSpec {
   const older = spec.TaskTemplate?.ContainerSpec ?? {};
   const newer = released?.TaskTemplate?.ContainerSpec ?? {};

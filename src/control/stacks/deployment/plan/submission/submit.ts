@@ -39,7 +39,7 @@ import type { PlanInputs, PlanRequest } from '../inputs.ts';
 import { planRegrouping } from '../placement/regrouping.ts';
 import type { ProposedRevision } from '../proposed-revision.ts';
 import { chooseFallback, findLeftovers, isStackReady, touchedData, withAdoptedData } from '../rollback/fallback.ts';
-import { withNewPasswords } from '../rollback/new-passwords.ts';
+import { describeNewPasswords, withNewPasswords } from '../rollback/new-passwords.ts';
 import { convertedDataWarnings, missingImageRefusals, repeatedRunQuestions } from '../rollback/rollback-warnings.ts';
 import { dataStopsOf, freeSpaceNotes, planData } from '../volumes/data-steps.ts';
 import { planDatabases } from '../volumes/database-files.ts';
@@ -53,8 +53,6 @@ import { blockedUpdateWarnings } from './replace-blocked-deployment.ts';
 import { expiredRecords, keptJobResults, newRevisions, revisionCreation } from './revision-history.ts';
 import { hasSameRecord } from './same-record.ts';
 import { hasNothingToProve, unprovenServices } from './unproven-services.ts';
-
-const KEPT_PASSWORD_NOTE = 'The database already has the new password, so a rollback of this release keeps it.';
 
 export interface Submission {
   readonly changes: readonly ServiceChange[];
@@ -146,8 +144,8 @@ export function decideSubmission(
     ...gaps,
     ...outageWarnings(view, name, changes, baselines),
     ...writeWarnings.map(withNamedSubject),
+    ...findingsAbout('note', name, { data: describeNewPasswords(running, fallback) }),
   ];
-  if (fallback !== running) findings.push(...findingsAbout('note', name, { data: [KEPT_PASSWORD_NOTE] }));
   if (origin === 'rollback')
     findings.push(
       ...convertedDataWarnings(proposed, changes),
