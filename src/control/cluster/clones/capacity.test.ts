@@ -167,3 +167,17 @@ test('an eviction after the start of the release interrupts a rehearsal, so --ye
   world.evict();
   expect(world.clone.Status).toMatchObject({ ...doesNotFit('ran short of disk space'), State: 'canceled' });
 });
+
+test.each([
+  ['ready', 'deploying'],
+  ['down', 'canceled'],
+] as const)('a clone waits for a node whose state is unknown, until that is %s', (state, State) => {
+  const world = new CloneWorld('rehearsal');
+  world.admit();
+  world.setState(world.cloneNode, 'unknown');
+  world.run(5);
+  expect(world.clone.Status.State).toBe('preparing');
+  world.setState(world.cloneNode, state);
+  world.run(1);
+  expect(world.clone.Status.State).toBe(State);
+});

@@ -100,6 +100,10 @@ function advance(view: View, clone: Clone, context: LoopContext): Transaction | 
   if (State === 'deploying' && stack !== undefined) return concludeStage(view, clone, stack, now);
   // The rollback of a failed stage must end before the next one starts.
   if (State !== 'preparing' || (stack !== undefined && stack.Deployment.Phase !== 'ended')) return undefined;
+  // After an election, a node is not ready until it reconnects or counts as down. A stage that was planned in that time
+  // would be refused, and `--yes` would then deploy the release without its rehearsal.
+  const nodeIds = Object.values(clone.Internal.Nodes ?? {});
+  if (nodeIds.some((id) => view.get('node', id)?.Status.State !== 'ready')) return undefined;
   try {
     return nextStageWrite(view, clone, context);
   } catch (error) {
