@@ -114,10 +114,9 @@ describe('the loss of every machine', {
     for (const name of ['shop', 'docker-config']) await rm(path(name), { recursive: true });
     const output = await shell(restore);
     // The dump and the files are separate backups, which can be seconds apart.
-    const warnings = output
-      .match(/warning.*/gi)
-      ?.filter((line) => !/backups of the stack shop are .* apart/.test(line));
-    expect(warnings).toEqual([expect.stringContaining(`the HTTPS endpoint still lists ${address(1)}.`)]);
+    const warnings = output.match(/warning.*/gi) ?? [];
+    expect(warnings.filter((line) => !/backups of the stack shop are .* apart/.test(line))).toEqual([]);
+    expect(JSON.parse(await shell('ruche endpoint status --json')).Names).toEqual([address(3)]);
     for (const server of [3, 4]) expect(await visit(server)).toEqual(original);
     expect(await shell(check)).toMatch(/^1000$/m);
     expect(await shell('ruche exec -n shop_db psql -U postgres -c "DELETE FROM customers"', 1)).toContain(
