@@ -93,8 +93,8 @@ export function backupOptions(origin: SnapshotOrigin): string[] {
     `--stdin-filename=${fileNames[Kind]}`,
     `--host=${NodeID}`,
     `--tag=${[RUCHE_TAG, ...tags].join(',')}`,
-    // restic runs in UTC.
-    `--time=${Time.slice(0, 19).replace('T', ' ')}`,
+    // restic runs in UTC. Only the time orders the snapshots, and several can start within a second.
+    `--time=${new Date(Time).toISOString().replace('T', ' ').replace('Z', '')}`,
   ];
 }
 

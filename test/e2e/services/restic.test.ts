@@ -15,7 +15,7 @@ import { skipUnless } from '../../support/skip.ts';
 
 const never = new AbortController().signal;
 const origin = {
-  ...({ Kind: 'files', Time: '2030-01-02T03:04:05.000Z', ClusterID: 'cluster', NodeID: 'node' } as const),
+  ...({ Kind: 'files', Time: '2030-01-02T03:04:05.678Z', ClusterID: 'cluster', NodeID: 'node' } as const),
   // A worker chooses its hostname.
   ...{ Hostname: 'x,stack=blog&stack=blog +%', Stack: 'shop', Service: 'shop_db', Slot: 1, Volume: 'shop_data' },
 };
