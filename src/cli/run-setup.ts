@@ -36,7 +36,7 @@ export async function setUpService(daemon: DaemonAddress, name: string, flags: S
   if (findNamesake(others, project.stack, [...project.services.keys()]) !== undefined) return;
 
   printNote(`The service ${key} is not deployed yet, so this sets it up without starting it.`);
-  const isWanted = (dependency: string) => flags.deps && !deployed.has(project.services.get(dependency));
+  const isNeeded = (dependency: string) => flags.deps && !deployed.has(project.services.get(dependency));
   const profile = project.profileOf(key);
   const { deploy } = await import('./deploy.ts');
   await deploy([key], {
@@ -45,23 +45,23 @@ export async function setUpService(daemon: DaemonAddress, name: string, flags: S
     ingress: false,
     usesStderr: true,
     isAgreed: deployed.size === 0,
-    adapt: (stack) => asSetup(stack, key, isWanted),
+    adapt: (stack) => asSetup(stack, key, isNeeded),
   });
   if (process.exitCode) throw cliError('run-aborted', { reason: `${key} could not be set up` });
 }
 
-/** Rewrites a project so that a deployment of `key` writes only its placeholder and the dependencies that are wanted. */
-function asSetup(stack: Stack, key: string, isWanted: (dependency: string) => boolean): Stack {
-  const wantedBy = ({ dependsOn }: StackService) => dependsOn.filter(({ service }) => isWanted(service));
+/** Rewrites a project so that a deployment of `key` writes only its placeholder and the dependencies that it needs. */
+function asSetup(stack: Stack, key: string, isNeeded: (dependency: string) => boolean): Stack {
+  const neededBy = ({ dependsOn }: StackService) => dependsOn.filter(({ service }) => isNeeded(service));
   const written = new Set([key]);
   // Each service follows the services that it depends on.
   for (const service of stack.services.toReversed())
-    if (written.has(service.key)) for (const dependency of wantedBy(service)) written.add(dependency.service);
+    if (written.has(service.key)) for (const dependency of neededBy(service)) written.add(dependency.service);
 
   const services = stack.services.map((service): StackService => {
     if (!written.has(service.key)) return onlyBuildOf(service);
     const spec = service.key === key ? placeholderOf(service.spec) : service.spec;
-    return { ...service, spec, dependsOn: wantedBy(service) };
+    return { ...service, spec, dependsOn: neededBy(service) };
   });
   return { ...stack, services };
 }
