@@ -165,7 +165,7 @@ test('a tool in a profile releases nothing, and is in the way of neither variabl
     image: 'tools-app',
     command: 'sleep 1000',
     stop_signal: 'SIGKILL',
-    environment: ['COLOR=$COLOR'],
+    environment: ['FLAVOR=$FLAVOR'],
   };
   const tool = { image: 'tools-app', profiles: ['tools'], volumes: ['cache:/cache'] };
   const derived = { build: { dockerfile_inline: 'FROM tools-app\nRUN cp /version /base' }, profiles: ['more'] };
@@ -174,7 +174,7 @@ test('a tool in a profile releases nothing, and is in the way of neither variabl
   await writeFile(join(directory, 'tools/compose.yaml'), JSON.stringify(file));
   await writeFile(join(directory, 'tools/Dockerfile'), 'FROM busybox\nCOPY version /\n');
   const inProject = (line: string) => ok(`cd ../tools; ${line}`, asRoot());
-  await inProject('ruche env set COLOR=a');
+  await inProject('ruche env set FLAVOR=a');
   expect(await inProject('echo 0 > version; ruche run derived cat /base')).toBe('0');
   expect(await inProject("docker service ls --filter name=tools --format '{{.Name}}'")).toBe('tools_derived');
   await inProject('for v in 1 2; do echo $v > version; ruche deploy --yes; done');
@@ -183,13 +183,13 @@ test('a tool in a profile releases nothing, and is in the way of neither variabl
   expect(await inProject('ruche run --yes derived cat /base')).toBe('3');
   expect(await inProject('ruche exec web cat /version')).toBe('2');
 
-  await inProject('ruche env set --deploy --yes COLOR=b');
-  expect(await inProject("ruche exec web sh -c 'echo $COLOR'")).toBe('b');
+  await inProject('ruche env set --deploy --yes FLAVOR=b');
+  expect(await inProject("ruche exec web sh -c 'echo $FLAVOR'")).toBe('b');
   expect(await inProject('ruche env ls')).not.toContain('not deployed');
   expect(await inProject('ruche run --yes tool cat /cache/kept')).toBe('3');
 
   await inProject('ruche rollback --yes; ruche rollback --yes');
-  expect(await inProject("ruche exec web sh -c 'cat /version; echo $COLOR'")).toBe('1\na');
+  expect(await inProject("ruche exec web sh -c 'cat /version; echo $FLAVOR'")).toBe('1\na');
 }, 300_000);
 
 test('deploys durations of a year, and finds them unchanged', async () => {
