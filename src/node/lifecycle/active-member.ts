@@ -443,13 +443,13 @@ export class ActiveMember {
 
   /** Calls `examineLocally` on the given node. It works only on a manager. */
   async examineNode(nodeId: NodeId, query: NodeQuery, signal: AbortSignal): Promise<NodeExamination> {
-    if (nodeId === this.#member.nodeId) return await this.examineLocally(query);
-    const node = this.manager?.view().get('node', nodeId);
-    if (node === undefined) throw new Error('its node is no longer in the cluster');
     const { clock } = this.#options.context;
-    const target = { clock, openTunnel: (inner: AbortSignal) => this.openTunnel(node, inner) };
     const timeoutMs = EXAMINATION_MARGIN_MS + (query.tasks.length > 0 ? query.timeoutMs : 0);
     const deadline = { what: () => new Error('its node does not respond'), timeoutMs, signal };
+    if (nodeId === this.#member.nodeId) return await withTimeout(clock, deadline, () => this.examineLocally(query));
+    const node = this.manager?.view().get('node', nodeId);
+    if (node === undefined) throw new Error('its node is no longer in the cluster');
+    const target = { clock, openTunnel: (inner: AbortSignal) => this.openTunnel(node, inner) };
     return await withTimeout(clock, deadline, (inner) => callNode(target, examinationMethod, query, inner));
   }
 

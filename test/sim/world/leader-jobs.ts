@@ -19,6 +19,7 @@ export interface JobEnvironment {
 const CERTIFICATE_VALIDITY_MS = 3_600_000;
 const ORDER_TIMEOUT_MS = 180_000;
 const REGISTRY_TIMEOUT_MS = 3_000;
+const EXAMINATION_TIMEOUT_MS = 8_000;
 const MAX_LATENCY_MS = 2_000;
 const FAILURE_PROBABILITY = 0.2;
 const HANG_PROBABILITY = 0.1;
@@ -78,8 +79,19 @@ export function simulatedJobs(
   };
   // The real reader leaves out a silent node, and a scripted clone must not end at random.
   const withoutSamples = createLeaderJobs({ ...io, readUsage: async () => new Map() });
-  const admission = withoutSamples.find(({ name }) => name === 'clone-admission');
-  return createLeaderJobs(io).map((job) => (job.name === admission?.name ? admission : job));
+  // The timeout of a preparation must allow for a download, so it relies on that of the real examination.
+  const withDeadline = createLeaderJobs({
+    ...io,
+    examineNode: (nodeId, query, signal) =>
+      withTimeout(environment.clock, { what: 'the examination', timeoutMs: EXAMINATION_TIMEOUT_MS, signal }, (inner) =>
+        io.examineNode(nodeId, query, inner),
+      ),
+  });
+  const variants = [
+    ...withoutSamples.filter(({ name }) => name === 'clone-admission'),
+    ...withDeadline.filter(({ name }) => name === 'preparation'),
+  ];
+  return createLeaderJobs(io).map((job) => variants.find(({ name }) => name === job.name) ?? job);
 }
 
 /** Every task responds with `status`, and no site has visitors. For the order of an update, half of the tasks do not listen. */
