@@ -14,6 +14,7 @@ test.each([
   ['"16379:6379"', '"0.0.0.0:16379:6379"'],
   ['3306', '"0.0.0.0::3306"'],
   ['"11211:11211/udp"', '"0.0.0.0:11211:11211/udp"'],
+  ['"21200-21299:11200-11299/udp"', '"0.0.0.0:21200-21299:11200-11299/udp"'],
   ['{target: 27017, published: 27017, mode: host}', 'host_ip: 0.0.0.0'],
 ])('refuses the database port %s, and prints the line that publishes it', (port, line) => {
   const [refusal, ...others] = refusals(`ports: ["80:80", ${port}]`);

@@ -70,7 +70,23 @@ export function ipv6Label({ ports = [], network_mode }: ComposeService, list: Pl
  */
 function refuseExposure(port: PortConfig, service: ComposeService, place: Place): void {
   const exposure = exposureOf(port, service.deploy?.labels);
-  if (exposure !== undefined) place.reject('refused', describePortRefusal({ port, exposure }));
+  if (exposure !== undefined)
+    place.reject('refused', describePortRefusal({ port, exposure }, rangeLine(port, service)));
+}
+
+/** Returns the line that publishes the whole range of a port on purpose. The loader has split that range into single ports. */
+function rangeLine(port: PortConfig, { ports = [] }: ComposeService): string | undefined {
+  const { PublishedPort: published, TargetPort: target = 0, Protocol, PublishMode } = port;
+  if (published === undefined || PublishMode === 'host') return undefined;
+  const alike = ports.filter((other) => !other.host_ip && other.protocol.toLowerCase() === Protocol);
+  const mappings = new Set(alike.map((other) => `${other.published}:${other.target}`));
+  const hasPortAt = (offset: number) => mappings.has(`${published + offset}:${target + offset}`);
+  let [first, last] = [0, 0];
+  while (hasPortAt(first - 1)) first--;
+  while (hasPortAt(last + 1)) last++;
+  if (first === last) return undefined;
+  const rangeAround = (number: number) => `${number + first}-${number + last}`;
+  return `"0.0.0.0:${rangeAround(published)}:${rangeAround(target)}${Protocol === 'tcp' ? '' : `/${Protocol}`}"`;
 }
 
 interface PlacedPort {

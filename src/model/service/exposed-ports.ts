@@ -80,13 +80,17 @@ export function describeExposure({ port, exposure }: ExposedPort): string {
   return `${subject} opens the port of ${exposure.product} to everyone who can reach a node, even through its firewall`;
 }
 
-/** Returns the message that refuses a port of a Compose file. */
-export function describePortRefusal(exposed: ExposedPort): string {
+/**
+ * Returns the message that refuses a port of a Compose file.
+ *
+ * @param line What to write instead, if the file has the port as part of a range.
+ */
+export function describePortRefusal(exposed: ExposedPort, line = explicitPortLine(exposed.port)): string {
   const alternative =
     exposed.exposure.kind === 'route'
       ? 'Remove this port, because the route and other services do not need it.'
       : `Remove this port, because other services do not need it, and connect with "${COMMAND.portForward}".`;
-  return `${describeExposure(exposed)}. ${alternative} To publish it anyway, write: ${explicitPortLine(exposed.port)}`;
+  return `${describeExposure(exposed)}. ${alternative} To publish it anyway, write: ${line}`;
 }
 
 /** Returns the text with which a Compose file publishes a port on all addresses on purpose. */

@@ -225,7 +225,7 @@ describe.each(engineKinds)('services from a Compose file on the %s engine', (eng
   const onEmbedded = appliesIf(engine === 'embedded', 'the node publishes this range in the same way on both engines');
 
   test('publishes a range of 10,000 ports in the routing mesh, and updates its service', onEmbedded, async () => {
-    const range = '10000-19999:10000-19999';
+    const range = '0.0.0.0:10000-19999:10000-19999';
     await deploy(
       'range',
       SERVE.replace('exec httpd', 'httpd -p 10053 -h /tmp; exec httpd -p 19999'),
