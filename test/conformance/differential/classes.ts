@@ -122,6 +122,19 @@ export const classes: readonly DifferenceClass[] = [
     matches: field(/\.Mounts$/, EMPTY, /^\[\{"Type":"bind","Source":"[^"]*-secrets\/[^{]*\}\]$/),
   },
   {
+    name: 'resolver-mount',
+    engine: 'docker',
+    request: CONTAINER_READ,
+    matches: anyOf(
+      field(
+        /\.Mounts$/,
+        EMPTY,
+        /^\[\{"Type":"bind","Source":"[^"]*\/resolvers\/[^"]*","Destination":"\/etc\/resolv\.conf"[^{]*\}\]$/,
+      ),
+      field(/^\.HostConfig\.Binds$/, EMPTY, /^\["[^"]*\/resolvers\/[^"]*:\/etc\/resolv\.conf:r[ow],Z"\]$/),
+    ),
+  },
+  {
     name: 'log-signature',
     request: CONTAINER_READ,
     matches: field(/\.Labels\.ruche\.log-signature$/, /^absent$/, /^"[^"]+:[^"]*"$/),
