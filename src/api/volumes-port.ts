@@ -106,11 +106,8 @@ export interface VolumesPort {
   readLocalSnapshot(nodeId: NodeId, id: string, signal: AbortSignal): AsyncIterable<Uint8Array>;
   /** Has a node delete copies that are in its trash. Returns the IDs of those that remain, because they are in use. */
   purgeCopies(nodeId: NodeId, ids: readonly string[], signal: AbortSignal): Promise<readonly string[]>;
-  /**
-   * Moves one of this node's volumes to the trash if it has a record, or if `isKnown` says that it is the cluster's data.
-   * Returns false to leave the request to the engine.
-   */
-  removeRecorded(name: string, isKnown: boolean, signal: AbortSignal): Promise<boolean>;
+  /** Moves one of this node's volumes to the trash if it has a record. Returns false to leave the request to the engine. */
+  removeRecorded(name: string, signal: AbortSignal): Promise<boolean>;
   /** Prunes this node's volumes except for required data. Returns the response, or `undefined` to leave the request to the engine. */
   prune(filters: Filters, signal: AbortSignal): Promise<object | undefined>;
   /** Reports whether this node is in a cluster that requires the data in one of its volumes. */

@@ -250,10 +250,10 @@ export async function openNodeVolumes(
         await reviewCopies(options, nodeId, signal);
         return await transport.purgeCopies(nodeId, ids, signal);
       },
-      async removeRecorded(name, isKnown, signal) {
+      async removeRecorded(name, signal) {
         if (!VOLUME_NAME.test(name)) return false;
         const isPurged = !selfId() && (await host.copies.purgeByEngineName(name));
-        return isPurged || (await host.copies.trashVolume(name, isKnown, signal));
+        return isPurged || (await host.copies.trashVolume(name, false, signal));
       },
       prune: (filters, signal) => host.prune(filters, signal),
       isRequired: async (name, signal) =>

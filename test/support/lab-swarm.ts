@@ -1,5 +1,6 @@
 import { spawn } from 'node:child_process';
-import { chmodSync, existsSync, readFileSync } from 'node:fs';
+import { hash } from 'node:crypto';
+import { chmodSync, existsSync, readFileSync, rmSync } from 'node:fs';
 import { findHost, findLab, hostPaths, type Lab, partitionLab } from '../../src/lab/index.ts';
 import { bridgePort, hostNamespace, labHostAddress, labNamespace } from '../../src/lab/plan/names.ts';
 import { waitForRejoin } from '../../src/lab/swarm.ts';
@@ -118,6 +119,15 @@ export class LabSwarm {
 
   #cli(host: string, ...args: readonly string[]): Promise<string> {
     return succeed('docker', ['-H', `unix://${this.socketOf(host)}`, ...args]);
+  }
+
+  /** Deletes a volume that a service requires, which Ruche's API refuses to do. */
+  async loseVolume(host: string, name: string): Promise<void> {
+    const dockerd = this.#docker?.host === host ? this.#docker.dockerd : undefined;
+    // The embedded engine has no socket of its own, so the volume must lose its protection first.
+    if (dockerd === undefined)
+      rmSync(`${hostPaths(this.lab, { name: host }).state}/volume-marks/${hash('sha256', name)}.json`);
+    await apiCallOk(dockerd?.socket ?? this.socketOf(host), 'DELETE', `/volumes/${name}`);
   }
 
   get hosts(): readonly string[] {

@@ -4,7 +4,6 @@ import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { fetchApi } from '../../../src/client/index.ts';
 import { expectAccessible } from '../../support/accessibility.ts';
-import { apiCall } from '../../support/api-call.ts';
 import { launchBrowser, startLabDashboard } from '../../support/browser.ts';
 import { succeed } from '../../support/command.ts';
 import { LabSwarm } from '../../support/lab-swarm.ts';
@@ -166,7 +165,7 @@ describe('the administration pages', { timeout: TEST_TIMEOUT_MS }, () => {
     await docker('node1', `exec ${await docker('node1', 'ps -q -f volume=orders')} sh -c`, 'echo paid > /a/note');
     await docker('node1', 'service scale -d db=0');
     await expect.poll(() => docker('node1', 'ps -aq -f volume=lost'), { timeout: WAIT_MS }).toBe('');
-    await apiCall(swarm.socketOf('node1'), 'DELETE', '/volumes/lost?discard=true');
+    await swarm.loseVolume('node1', 'lost');
     await row(/\/srv node1 db Required host path/).waitFor();
     // The leader checks a node's volumes once a minute.
     await admin.getByText(/Volume lost is missing on node1/).waitFor({ timeout: 2 * WAIT_MS });
@@ -188,7 +187,7 @@ describe('the administration pages', { timeout: TEST_TIMEOUT_MS }, () => {
       await field(`Type ${name} to confirm`).fill(name);
       await submit();
     }
-    expect(await docker('node1', 'volume ls -q')).toMatch(/^(ruche-trash-\w+\n)?spare$/);
+    await expect.poll(() => docker('node1', 'volume ls -q')).toMatch(/^ruche-trash-\w+\nspare$/);
     expect(await fetchApi(swarm.socketOf('node1'), '/ruche/v1/volume-records')).toMatchObject([{ Name: 'shop_data1' }]);
   });
 

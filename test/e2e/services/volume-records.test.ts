@@ -212,7 +212,7 @@ for (const [engine, node, options] of [
       expect((await tryRuche(`volume reset ${volume} --yes`)).stderr).toContain('nothing to reset');
 
       await expect(dockerOn(node)(`volume rm ${volume}`)).rejects.toThrow('volume is in use');
-      await apiCall(swarm.socketOf(node), 'DELETE', `/volumes/${volume}?discard=true`);
+      await swarm.loseVolume(node, volume);
       await docker(`service scale -d ${engine}_db=1`);
       await waitForError(`${engine}_db`, `${volume} is missing`);
       await dockerOn(node)(`volume create ${volume}`);

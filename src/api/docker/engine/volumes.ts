@@ -38,10 +38,9 @@ export function withDataProtection({ volumes }: ApiPorts, route: Route): Route {
   };
   const remove = async (exchange: Exchange) => {
     const name = exchange.param('name');
-    // As in Docker, `force` does not apply to a volume in use. `ruche stack rm --volumes` sets `discard`, and then drops the records.
-    const isDiscarded = flag(exchange.query, 'discard');
-    if (!isDiscarded && (await volumes.isRequired(name, exchange.signal))) throw apiError('volume-required', { name });
-    const isRemoved = await volumes.removeRecorded(name, isDiscarded, exchange.signal);
+    // As in Docker, `force` does not apply to a volume in use.
+    if (await volumes.isRequired(name, exchange.signal)) throw apiError('volume-required', { name });
+    const isRemoved = await volumes.removeRecorded(name, exchange.signal);
     return isRemoved ? empty(204) : await route.handle(exchange);
   };
   if (route.path === '/volumes/prune') return { ...route, handle: prune };

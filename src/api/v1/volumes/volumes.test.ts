@@ -57,7 +57,7 @@ const volumes: VolumesPort = {
     yield Buffer.from(`content of ${id}`);
   },
   purgeCopies: async () => [],
-  removeRecorded: async (name, isKnown) => isKnown || name === 'blog_data',
+  removeRecorded: async (name) => name === 'blog_data',
   prune: async () => undefined,
   findStrandedWrites: async (id) => (id === 'writer' ? 'volume shop_data can fail over to its standby' : undefined),
   isRequired: async (name) => name === 'shop_data',
@@ -169,7 +169,7 @@ test('refuses to delete required data through the Engine API, even by force', as
     raw: expect.stringMatching(/volume is in use.*ruche volume rm shop_data/),
   });
   expect((await remove('loose')).status).not.toBe(409);
-  for (const path of ['blog_data', 'shop_data?discard=true']) expect((await remove(path)).status).toBe(204);
+  expect((await remove('blog_data')).status).toBe(204);
 });
 
 test('refuses to start a standalone container whose writes could be left behind', async () => {
