@@ -308,6 +308,7 @@ describe('the stack pages', { timeout: TEST_TIMEOUT_MS }, () => {
     const trashed = () => fetchApi<unknown[]>(swarm.socketOf('node1'), '/ruche/v1/trashed-stacks');
     await expect.poll(trashed, { timeout: WAIT_MS }).toHaveLength(1);
     await see('It stays in the trash until', admin);
+    await ruche('volume', 'rm', ...socket, '--purge', '--yes', 'notes_unused');
 
     await load(admin, `${endpoint}/ui/volumes`);
     await button('Bring back the stack notes', admin).click();
