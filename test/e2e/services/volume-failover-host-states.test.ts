@@ -88,10 +88,10 @@ describe('a primary whose host responds', { ...requiresBtrfs, timeout: 400_000 }
     await on('node3').docker(`swarm join --token ${token} ${address}`);
     await waitUntilOn('app', 'node2');
 
-    await expectStatus(/export them with: ruche volume export/);
+    await expectStatus(/To look at them, run: ruche volume export/);
     const report = await status();
-    const [, exportCommand = ''] = /ruche (volume export app_data FILE --node \w+)/.exec(report) ?? [];
-    await ruche(exportCommand.replace('FILE', join(root, 'left.tar')));
+    const [, exportCommand = ''] = /ruche (volume export app_data app_data\.tar --node \w+)/.exec(report) ?? [];
+    await ruche(exportCommand.replace('app_data.tar', join(root, 'left.tar')));
     expect(readFileSync(join(root, 'left.tar'), 'latin1')).toContain('first');
 
     const [, reset = ''] = /Remedy: .*ruche (volume reset plain_data --to \w+)/.exec(report) ?? [];
@@ -116,6 +116,6 @@ describe('a primary whose host responds', { ...requiresBtrfs, timeout: 400_000 }
     await on('node2').docker('swarm leave --force');
     await waitUntilOn('app', 'node3');
     expect(await inTask('app', 'cat /data/marker')).toBe('second');
-    await expectStatus(/node2 has left the cluster, and they are still on its disk/);
+    await expectStatus(/They are on the disk of node2, which has left the cluster/);
   });
 });
