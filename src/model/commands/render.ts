@@ -6,8 +6,12 @@ import type { Remedy } from './remedy.ts';
 const option = (name: string, value: string | number | undefined) => (value === undefined ? [] : [name, value]);
 const repeated = (name: string, values: readonly string[] = []) => values.flatMap((value) => [name, value]);
 
-/** The name of a volume can be a host path. */
-const archiveOf = (volume: string): string => `${volume.replace(/.*\//, '').replace(/^-+/, '')}.tar`;
+/** Ends a command with the archive of a volume. It is outside the project, from which a deployment could upload it. */
+function withArchive(command: string, volume: string): string {
+  // The name of a volume can be a host path.
+  const name = volume.replace(/.*\//, '').replace(/^-+/, '');
+  return `${command} ~/${formatShellArgument(`${name}.tar`)}`;
+}
 
 /** A word in capitals stands for a value that only the user knows. */
 const commands: { readonly [Kind in Remedy['Kind']]: (remedy: Remedy & { Kind: Kind }) => string } = {
@@ -164,18 +168,12 @@ const commands: { readonly [Kind in Remedy['Kind']]: (remedy: Remedy & { Kind: K
   'cancel-restore': ({ OperationID, IsConfirmed }) =>
     line('ruche volume restore --cancel', OperationID, IsConfirmed && '--yes'),
   'create-volume': ({ Volume }) => line('docker volume create', Volume),
-  'export-copy': ({ Volume, Node }) => line('ruche volume export', Volume, archiveOf(Volume), '--node', Node),
+  'export-copy': ({ Volume, Node }) => line(withArchive(line('ruche volume export', Volume), Volume), '--node', Node),
   'export-snapshot': ({ Volume, SnapshotID }) =>
-    line('ruche volume export', Volume, archiveOf(Volume), '--snapshot', SnapshotID),
-  // The archive is outside the project, where a deployment could upload it.
-  'export-volume': ({ Volume }) => `${line('ruche volume export', Volume)} ~/${formatShellArgument(archiveOf(Volume))}`,
+    line(withArchive(line('ruche volume export', Volume), Volume), '--snapshot', SnapshotID),
+  'export-volume': ({ Volume }) => withArchive(line('ruche volume export', Volume), Volume),
   'import-volume': ({ Volume, From, Node, Stack }) =>
-    line(
-      `${line('ruche volume import', Volume)} ~/${formatShellArgument(archiveOf(From))}`,
-      ...option('--stack', Stack),
-      '--node',
-      Node,
-    ),
+    line(withArchive(line('ruche volume import', Volume), From), ...option('--stack', Stack), '--node', Node),
   'list-snapshots': ({ Volume }) => line('ruche volume snapshot ls', Volume),
   'move-data': ({ Replica, Node }) => line('ruche volume move', Replica, Node),
   'purge-volumes': ({ Volumes, Node }) => line('ruche volume rm --purge', ...Volumes, ...option('--node', Node)),

@@ -90,9 +90,9 @@ describe('a primary whose host responds', { ...requiresBtrfs, timeout: 400_000 }
 
     await expectStatus(/To look at them, run: ruche volume export/);
     const report = await status();
-    const [, exportCommand = ''] = /ruche (volume export app_data app_data\.tar --node \w+)/.exec(report) ?? [];
-    await ruche(exportCommand.replace('app_data.tar', join(root, 'left.tar')));
-    expect(readFileSync(join(root, 'left.tar'), 'latin1')).toContain('first');
+    const [, exportCommand = ''] = /ruche (volume export app_data ~\/app_data\.tar --node \w+)/.exec(report) ?? [];
+    await ruche(exportCommand.replace('~', root));
+    expect(readFileSync(join(root, 'app_data.tar'), 'latin1')).toContain('first');
 
     const [, reset = ''] = /Remedy: .*ruche (volume reset plain_data --to \w+)/.exec(report) ?? [];
     const replacement = await tryRuche(`node replace ${formerId} --dry-run`);

@@ -1,12 +1,12 @@
 // The disk of a standby silently changes a file of an idle volume.
-import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { hostPaths } from '../../../src/lab/index.ts';
 import type { LedgerState } from '../../../src/volumes/index.ts';
 import { commandsOn, requiresBtrfs } from '../../support/backups.ts';
-import { waitFor } from '../../support/command.ts';
+import { succeed, waitFor } from '../../support/command.ts';
 import { corruptOnDisk } from '../../support/corruption.ts';
 import { LabSwarm } from '../../support/lab-swarm.ts';
 import { OPERATION_TIMEOUT_MS } from '../../support/timing.ts';
@@ -50,7 +50,9 @@ test('the status reports a damaged copy, which goes to the trash and is replaced
   await waitFor('the copy is replaced', async () => fileOfCopy() !== damaged, OPERATION_TIMEOUT_MS);
   expect(readFileSync(fileOfCopy(), 'utf8')).toBe('order\n'.repeat(9999));
   expect(await ruche('volume ls --trash')).toContain('node3');
-  await ruche(command.replace('DIRECTORY', join(exported, 'orders')));
+  await ruche(command.replace('~', exported));
+  mkdirSync(join(exported, 'orders'));
+  await succeed('tar', ['-xf', join(exported, 'orders.tar'), '-C', join(exported, 'orders')]);
   expect(readdirSync(join(exported, 'orders')).sort()).toEqual(['ballast', 'orders']);
   expect(readFileSync(join(exported, 'orders/orders'), 'utf8')).toMatch(/^chaos\norder\n/);
 });
