@@ -8,6 +8,7 @@ import { once } from 'node:events';
 import { mkdir, mkdtemp, rm, rmdir } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
+import { unmountBelow } from '../../../src/lab/state.ts';
 import { run, succeed, waitFor } from '../command.ts';
 import { Daemon } from '../daemon.ts';
 import { NetworkNamespace } from '../network-namespace.ts';
@@ -97,6 +98,7 @@ export class ReleaseDisk implements AsyncDisposable {
     for (const [name, { directory }] of this.#daemons) {
       const script = ['--input-type=module', '--eval', TEAR_DOWN, directory];
       await succeed('env', [...this.#networkOf(name).nsenterPrefix, process.execPath, ...script]);
+      await unmountBelow(join(directory, 'run'));
       // The helper processes exit when their sockets are gone.
       await rm(join(directory, 'run'), { recursive: true, force: true });
     }
