@@ -41,6 +41,20 @@ secrets:
 EOF
 echo first > key && ruche deploy --yes
 echo second > key && ruche deploy --yes
+mkdir tools && echo deployed > tools/token && cat > tools/compose.yaml <<'EOF'
+services:
+  worker:
+    image: fixture:v1
+    command: /busybox sleep 9999
+    init: true
+    volumes: [/bin/busybox:/busybox]
+    secrets: [token]
+    deploy:
+      replicas: \${WORKERS:-0}
+secrets:
+  token: {file: ./token}
+EOF
+(cd tools && ruche deploy --yes && echo rotated | ruche secret rotate tools_token -)
 echo "$PASSWORD" | ruche registry login --no-verify --username deploy --password-stdin registry.example.com
 ruche notify create ops https://hooks.example.com/ops
 ruche endpoint enable

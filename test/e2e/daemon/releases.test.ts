@@ -2,6 +2,7 @@ import { readdirSync } from 'node:fs';
 import { chmod, mkdtemp, readFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import semver from 'semver';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { version } from '../../../src/cli/version.ts';
 import { Daemon } from '../../support/daemon.ts';
@@ -65,6 +66,13 @@ describe.each(releases)('an upgrade from version %s', (release) => {
     await waitForReplicas(daemon, 'app_site');
     expect(await shell('ruche exec -n app_site /busybox cat /run/secrets/key')).toBe('first');
   });
+
+  if (semver.gte(release, '0.7.0'))
+    test('deploys the stored Compose files, and keeps a rotated secret', async () => {
+      const { shell } = await startAfter(`tar -xzf ${fixture}/state.tar.gz`);
+      await shell('ruche env set -p tools WORKERS=1 --deploy --yes');
+      expect(await shell('ruche exec -n tools_worker /busybox cat /run/secrets/token')).toBe('rotated');
+    });
 
   test('restores its backup', async () => {
     const { shell } = await startAfter(
