@@ -291,13 +291,20 @@ describe('the stack pages', { timeout: TEST_TIMEOUT_MS }, () => {
   test('remove a stack with its volumes, and bring it back', async () => {
     const directory = mkdtempSync(join(tmpdir(), 'ruche-notes-'));
     onTestFinished(() => rmSync(directory, { recursive: true }));
-    const volumes = ['data:/data', 'unused:/unused'];
+    const volumes = ['data:/data', 'purged:/purged', 'lost:/lost'];
     const app = { image: 'busybox', command: ['sleep', '1000'], stop_signal: 'SIGKILL', volumes };
     const file = join(directory, 'compose.yaml');
-    writeFileSync(file, JSON.stringify({ name: 'notes', services: { app }, volumes: { data: {}, unused: {} } }));
+    writeFileSync(
+      file,
+      JSON.stringify({ name: 'notes', services: { app }, volumes: { data: {}, purged: {}, lost: {} } }),
+    );
     const socket = ['--socket', swarm.socketOf('node1')];
     await ruche('deploy', ...socket, '--yes', '--pull', 'never', '-f', file);
     await ruche('exec', ...socket, 'notes_app', 'sh', '-c', 'echo kept > /data/note');
+    await ruche('scale', ...socket, 'notes_app=0');
+    const containers = ['-H', `unix://${swarm.socketOf('node1')}`, 'ps', '-aq', '--filter', 'volume=notes_lost'];
+    await expect.poll(() => succeed('docker', containers), { timeout: WAIT_MS }).toBe('');
+    await swarm.loseVolume('node1', 'notes_lost');
 
     const admin = await logInAs('ada', 'admin');
     await link('notes', admin).click();
@@ -308,12 +315,13 @@ describe('the stack pages', { timeout: TEST_TIMEOUT_MS }, () => {
     const trashed = () => fetchApi<unknown[]>(swarm.socketOf('node1'), '/ruche/v1/trashed-stacks');
     await expect.poll(trashed, { timeout: WAIT_MS }).toHaveLength(1);
     await see('It stays in the trash until', admin);
-    await ruche('volume', 'rm', ...socket, '--purge', '--yes', 'notes_unused');
+    await ruche('volume', 'rm', ...socket, '--purge', '--yes', 'notes_purged');
 
     await load(admin, `${endpoint}/ui/volumes`);
     await button('Bring back the stack notes', admin).click();
-    await see('does not have volume notes_unused', admin);
+    await see('does not have volume notes_lost', admin);
     await admin.getByLabel('Start it even if a volume is not in the trash').click();
+    await see('volume notes_purged is not in the trash, so it starts empty', admin);
     await see('Restore volume notes_data on node1.', admin);
     await admin.locator('dialog [type=submit]').click();
     await link('Follow the restore', admin).click();

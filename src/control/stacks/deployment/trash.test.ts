@@ -330,6 +330,17 @@ test('the purge of its last volume deletes the rest of a stack', () => {
   expect(world.view.count('trashedObject')).toBe(0);
 });
 
+test('the restore of a stack names a volume that was purged', () => {
+  const world = new TrashWorld();
+  const Mounts = [{ Type: 'volume' as const, Source: 'shop_files', Target: '/files', VolumeOptions: { Labels } }];
+  expect(world.release([database, service('files', 'files:1', { container: { Mounts } })])).toBe('succeeded');
+  world.removeWithVolumes();
+  const warnings = () => world.removals.flatMap((removal) => keptVolumeWarnings(world.view, removal, []));
+  expect(warnings()).toEqual([]);
+  world.apply([trashPurge(world.view, ({ Name }) => Name === 'shop_files')]);
+  expect(warnings()).toMatchObject([{ message: 'volume shop_files is not in the trash, so it starts empty' }]);
+});
+
 test('a restored stack does not repeat a one-shot service that had completed, until that changes', () => {
   const world = new TrashWorld();
   const seed = (image: string) => service('seed', image, { TaskTemplate: { RestartPolicy: { Condition: 'none' } } });

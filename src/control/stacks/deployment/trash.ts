@@ -10,6 +10,8 @@ import {
   type BackupSnapshot,
   chooseFromTrash,
   commandOf,
+  dataMounts,
+  dataNameOf,
   equalCanonical,
   isHostPath,
   listCandidates,
@@ -157,20 +159,37 @@ export function volumesRemovedLater(
 }
 
 /**
- * Warns if a removal has left the volumes in place, and they no longer have the data of that time.
+ * Warns about volumes that were purged, or that a removal has left in place and that no longer have the data of that time.
  *
  * @param restored The copies that the restore brings back.
  */
 export function keptVolumeWarnings(view: View, removal: TrashedStack, restored: readonly BackupSnapshot[]): Warning[] {
   const hasKeptVolumes = itemsOf(removal, 'revision').length > 0 && trashedRecordsOf(removal).length === 0;
-  if (!hasKeptVolumes) return [];
+  if (!hasKeptVolumes) return purgedVolumeWarnings(view, removal, restored);
   const warn = (reason: string) => [
     warning('data-not-restored', removal.name, `that removal left the volumes in place, ${reason}`),
   ];
   if (laterRemovals(view, removal).length > 0)
     return warn('and the stack has run since; a volume that is not restored keeps its newer data, or starts empty');
   const hasData = restored.length > 0 || [...view.find('volumeRecord', 'stack', removal.name)].length > 0;
-  return hasData ? [] : warn('but they have been deleted since, so the stack starts empty');
+  if (!hasData) return warn('but they have been deleted since, so the stack starts empty');
+  return purgedVolumeWarnings(view, removal, restored);
+}
+
+/** A purge deletes the record of a volume too, so only the revision still names it. */
+function purgedVolumeWarnings(view: View, removal: TrashedStack, restored: readonly BackupSnapshot[]): Warning[] {
+  const services = itemsOf(removal, 'revision').flatMap(({ Content }) => Content.Services);
+  const names = new Set(services.flatMap(({ Spec }) => dataMounts(Spec).map(dataNameOf)));
+  const known = new Set([
+    ...trashedRecordsOf(removal).map(({ Name }) => Name),
+    ...restored.map(({ Volume }) => Volume),
+  ]);
+  const hasRecord = (name: string) => [...view.find('volumeRecord', 'volume', name)].length > 0;
+  return [...names]
+    .filter((name) => !isHostPath(name) && !name.includes('{{') && !known.has(name) && !hasRecord(name))
+    .map((name) =>
+      warning('data-not-restored', removal.name, `volume ${name} is not in the trash, so it starts empty`),
+    );
 }
 
 function nextRecordWrite(view: View, records: readonly VolumeRecord[], context: WriteContext): Transaction | undefined {
