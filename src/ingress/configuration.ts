@@ -51,6 +51,7 @@ import { LUA_LAST_BYTE_FILTER, WAITED_UPLOAD_BACKEND, waitedUploadBackendLines }
 import {
   LUA_AWAIT_TASK,
   lateWaitingLines,
+  MAX_BODY_MAP,
   NOTICE_CLOSED_CLIENTS,
   WAITING_MAP,
   WAITING_TABLE,
@@ -518,7 +519,11 @@ function renderMaps(routing: Routing): ReadonlyArray<readonly [string, string]> 
     }
   }
   const unrestricted = backends.filter(({ name, route }) => !restrictedBackends.has(name) && !route.Maintenance);
+  const bodyLimits = backends.flatMap(({ name, route: { MaxBodyBytes } }) =>
+    MaxBodyBytes === undefined ? [] : `${name} ${MaxBodyBytes}\n`,
+  );
   return [
+    [MAX_BODY_MAP, bodyLimits.join('')],
     [UPLOAD_LIST, unrestricted.map(({ name }) => `${name}\n`).join('')],
     [NODE_LIST, renderNodeList(routing)],
     [COMPRESSION_MAP, renderCompressionMap(backends)],

@@ -7,6 +7,9 @@ import { WAITED_UPLOAD_BACKEND } from './waited-uploads.ts';
 /** Has the longest wait in milliseconds for each backend whose requests must wait. The daemon changes it at runtime. */
 export const WAITING_MAP = 'waiting.map';
 
+/** Has the largest body of each route with a limit, in bytes. */
+export const MAX_BODY_MAP = 'max-body.map';
+
 /** Each waiting request takes up to 100 KiB of buffers. */
 export const MAX_WAITING_PER_ROUTE = 2_000;
 const MAX_WAITING_PER_PROXY = 4_000;
@@ -72,6 +75,9 @@ const DROP_REQUEST = 'http-request return status 499';
  */
 export const waitingLines = (handOverIf: (condition: string) => readonly string[]): readonly string[] => [
   `http-request allow unless ${IS_WAITING_ROUTE}`,
+  // The route refuses an upload that is too large, so it has no reason to wait.
+  `http-request set-var(txn.max_body) var(txn.route),map_str_int(${MAX_BODY_MAP})`,
+  'http-request allow if { req.hdr(content-length),sub(txn.max_body) -m int gt 0 }',
   // These versions notice the end of an HTTP/1 connection only while its request is at a server, and hand it over in HTTP/2.
   '.if version_atleast(2.8)',
   ...handOverIf('{ fc_http_major eq 1 } !{ so_name -m beg handover- }'),

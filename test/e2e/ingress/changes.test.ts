@@ -262,12 +262,23 @@ function testWaiting(): void {
     expect(received).toHaveLength(4);
   });
 
-  test('an upload that has waited is still refused by the rules of its route', async () => {
+  test('an upload that is too large for its route is refused without a wait', async () => {
     await beginOutage({ 'max-body': '100k' });
-    const uploads = [post('/a', 200_000), post('/b', 100_000)];
-    await waitForWaiting(uploads.length);
+    const allowed = post('/b', 100_000);
+    await waitForWaiting(1);
+    expect(await post('/a', 200_000).status).toBe(413);
     await finishChange('new', 2);
-    expect(await Promise.all(uploads.map(({ status }) => status))).toEqual([413, 200]);
+    expect(await allowed.status).toBe(200);
+  });
+
+  test('an upload that has waited is still refused by the rules of its route', async () => {
+    await beginOutage({ allow: '192.0.2.0/24' });
+    const upload = post('/a', 200_000);
+    await waitForWaiting(1);
+    await finishChange('new', 2);
+    // HAProxy 2.6 can lose the status of the refusal, as docs/reference/limitations.md says.
+    expect(await upload.status).toBeOneOf(program === '/usr/sbin/haproxy' ? [403, 502] : [403]);
+    expect(received).toEqual([]);
   });
 
   test('a client that only half-closes its connection is served outside of a change', async () => {
