@@ -3,8 +3,8 @@ import { once } from 'node:events';
 import { globSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
-import { expect, onTestFinished, test } from 'vitest';
-import { run, succeed, waitFor } from '../../support/command.ts';
+import { beforeAll, expect, onTestFinished, test } from 'vitest';
+import { run, succeed, succeedOnline, waitFor } from '../../support/command.ts';
 import { findLeftovers } from '../../support/leftovers.ts';
 
 const TIMEOUT_MS = 180_000;
@@ -15,6 +15,14 @@ function createDirectory(): string {
   onTestFinished(() => rmSync(directory, { recursive: true }));
   return directory;
 }
+
+// The comparison uses the runc of the packages, which it cannot download in the sandbox of the test runner.
+beforeAll(async () => {
+  const script = `
+    import { fetchRunc } from './tools/package/runc.ts';
+    await fetchRunc(process.arch === 'x64' ? 'amd64' : 'arm64');`;
+  await succeedOnline(process.execPath, ['--input-type=module', '--eval', script], { timeoutMs: TIMEOUT_MS });
+});
 
 test('a benchmark prints one JSON object per line', async () => {
   const args = ['bench/run.ts', 'raft-core', '--json', '--quick', '--only', '256'];

@@ -13,7 +13,8 @@ test('with symlinked state and run directories, containers start and a volume is
     await mkdir(join(real, name));
     await symlink(join(real, name), join(directory, name));
   }
-  const mounts = () => readFileSync('/proc/self/mountinfo', 'utf8').match(new RegExp(` ${real}/`, 'g')) ?? [];
+  const mounts = (path = '') =>
+    readFileSync('/proc/self/mountinfo', 'utf8').match(new RegExp(` ${real}/${path}`, 'g')) ?? [];
   const daemon = await Daemon.start({ engine: 'embedded', directory });
   try {
     await importBusybox(daemon);
@@ -24,7 +25,8 @@ test('with symlinked state and run directories, containers start and a volume is
       ids.push(await daemon.dockerOk(['run', '-d', '-v', 'shared:/t', 'busybox', 'sh', '-c', script]));
     }
     expect(await daemon.dockerOk(['run', '-v', 'shared:/t', 'busybox', 'grep', '-c', '', '/t/words'])).toBe('2');
-    expect(mounts()).toHaveLength(1);
+    // The run directory has a mount for the exit codes.
+    expect([mounts('state/').length, mounts('run/').length]).toEqual([1, 1]);
     await daemon.kill();
     await daemon.launch();
     expect((await daemon.dockerOk(['ps', '-q', '--no-trunc'])).split('\n').sort()).toEqual(ids.sort());
