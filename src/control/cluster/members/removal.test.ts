@@ -66,3 +66,15 @@ test('refuses to remove a former manager while a worker is down', () => {
   expect(() => rejectUninformedWorkers(world.view, former)).not.toThrow();
   expect(() => rejectUninformedWorkers(world.view, asFormerManager)).toThrow(/could take control .* add --force/);
 });
+
+test('removes one lost manager while another is down, unless that one has run as a worker since', () => {
+  const removeBeside = (ValidUntil: number) => {
+    const Certificates = [{ Fingerprint: 'a', ValidFrom: 0, ValidUntil }];
+    const lost = { state: 'down', internal: { ManagerCertExpiry: 5_000, Certificates } } as const;
+    const view = cluster({ nodes: [lost, lost] });
+    const [node] = [...view.list('node')].filter(({ Status }) => Status.State === 'down');
+    rejectUninformedWorkers(view, node as Node);
+  };
+  expect(() => removeBeside(5_000)).not.toThrow();
+  expect(() => removeBeside(9_000)).toThrow('could take control');
+});

@@ -79,12 +79,17 @@ export function rejectAbandonedData(view: View, node: Node): void {
 export function rejectUninformedWorkers(view: View, node: Node): void {
   if (node.Internal.ManagerCertExpiry === undefined || node.Internal.HasLeft === true) return;
   const absent = [...view.list('node')].filter(
-    ({ ID, Status, Internal }) =>
-      ID !== node.ID && Internal.Role === 'worker' && Status.State !== 'ready' && !Internal.HasLeft,
+    (other) => other.ID !== node.ID && runsAsWorker(other) && other.Status.State !== 'ready' && !other.Internal.HasLeft,
   );
   if (absent.length === 0) return;
   const workers = formatList(absent.map((worker) => nameOf('node', worker)).sort());
   throw modelError('node-may-control-workers', { node: nameOf('node', node), workers });
+}
+
+/** A lost manager is listed as a worker after a recovery, but it has never learned that, and still has its manager certificate. */
+function runsAsWorker({ Internal: { Role, Certificates: [inUse] = [], ManagerCertExpiry } }: Node): boolean {
+  const isLostManager = inUse !== undefined && inUse.ValidUntil === ManagerCertExpiry;
+  return Role === 'worker' && !isLostManager;
 }
 
 /** The removal gives up the node's tasks, so their replacements would start at once, beside containers that may still write. */
