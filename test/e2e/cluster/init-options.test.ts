@@ -64,12 +64,20 @@ test('networks use the configured address pool, data path interface and port', a
     ...runUntilStopped(),
   );
   await waitForReplicas(daemon(0), 'web', 2);
-  const dataPathMatch = 'iifname data ip saddr 203.0.113.1 ip daddr 203.0.113.2 udp dport 7789';
-  await runOnHost(
-    1,
-    `nft 'table ip count { chain count { type filter hook prerouting priority 0; ${dataPathMatch} counter; }; }'`,
-  );
   const ping = ['exec', await docker(0, 'ps -q'), 'ping', '-c1', '-W2', await docker(1, 'ps -q')];
-  await expect.poll(async () => (await daemon(0).docker(ping)).status).toBe(0);
-  expect(await runOnHost(1, 'nft list table ip count')).toMatch(/counter packets [1-9]/);
+  async function expectTrafficOn(ports: string): Promise<void> {
+    const dataPathMatch = `iifname data ip saddr 203.0.113.1 ip daddr 203.0.113.2 udp dport ${ports}`;
+    await runOnHost(
+      1,
+      `nft 'table ip count { chain count { type filter hook prerouting priority 0; ${dataPathMatch} counter; }; }'`,
+    );
+    await expect.poll(async () => (await daemon(0).docker(ping)).status).toBe(0);
+    expect(await runOnHost(1, 'nft list table ip count; nft delete table ip count')).toMatch(/counter packets [1-9]/);
+  }
+
+  // WireGuard uses the two ports after that of VXLAN.
+  await expectTrafficOn('7790-7791');
+  const update = ['cluster', 'update', '--no-encryption', '--socket', daemon(0).socket];
+  await succeed(process.execPath, ['dist/ruche.mjs', ...update]);
+  await expectTrafficOn('7789');
 });
