@@ -83,7 +83,11 @@ describe("the hostname of another stack's task on a Docker Engine", requiresDock
     await expect.poll(() => exec('prod_web', 'wget -qO- nginx; true')).toBe('production');
   });
 
-  test('leaves the names on a node-local network to the engine', async () => {
+  test('is a reason to refuse a task on a node-local network, whose names the engine resolves', async () => {
+    await expect(start('prod', 'worker', '--network nearby', 'exec sleep 86400')).rejects.toThrow(
+      'a Docker Engine would resolve api to a task of another stack',
+    );
+    await docker('service update -q --no-resolve-image --hostname stage-api stage_api');
     await start('prod', 'cache', '--network name=nearby,alias=neighbor', 'exec sleep 86400');
     await start('prod', 'worker', '--network nearby', 'exec sleep 86400');
     expect(await exec('prod_worker', 'nslookup -type=a neighbor. 127.0.0.11')).toMatch(/^Address: [\d.]+$/m);
