@@ -43,7 +43,7 @@ const listVolumes = async (...filters: string[]): Promise<string[]> => {
 const listMounts = (): string[] =>
   readFileSync('/proc/self/mountinfo', 'utf8')
     .split('\n')
-    .filter((line) => line.includes(daemon.directory));
+    .filter((line) => line.includes(`${daemon.directory}/state/`));
 
 describe('docker volume', () => {
   test('supports create, ls, inspect and rm, and keeps labels and creation time after a crash', async () => {

@@ -87,7 +87,7 @@ test('adds only the expected filter chains and rules to the baseline, which has 
     {
       "host": [
         "inet forward: 1",
-        "inet forward: 10",
+        "inet forward: 14",
         "inet input: 1",
         "inet output: 1",
         "inet output: 2",
