@@ -235,8 +235,9 @@ describeForEachRuntime('exec with a terminal', () => {
     expect(first).toContain('30 100\r\n/dev/pts/');
     expect(first.split('stty size; tty').length - 1).toBe(1);
     await engine.resizeExec(id as never, 40, 132);
-    await stream.write(Buffer.from('stty size\n'));
-    await readUntil(output, (text) => text.includes('40 132\r\n'));
+    // runc learns of the size from a signal, so input that is written later can reach the shell first.
+    await stream.write(Buffer.from('while [ "$(stty size)" = "30 100" ]; do sleep 0.05; done; stty size\n'));
+    expect(await readUntil(output, (text) => /\n\d+ \d+\r\n/.test(text))).toContain('\n40 132\r\n');
     await stream.write(Buffer.from('exit 5\n'));
     expect(await stream.exitCode).toBe(5);
   });
