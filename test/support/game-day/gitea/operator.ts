@@ -47,7 +47,8 @@ export class Operator {
   async release(developer: Developer): Promise<void> {
     const members = await this.#databaseContainers();
     await this.#deployNext(developer, { isBroken: false });
-    await this.#expectOutcome('succeeded', members);
+    await this.#expectOutcome('succeeded');
+    expect(await this.#databaseContainers(), "the database's containers").toEqual(members);
   }
 
   /** The deployment stops, because the database could refer to the changed files. The operator then restores them. */
@@ -57,9 +58,12 @@ export class Operator {
       await this.#deployNext(developer, { isBroken: true });
       // No request may fail during the build.
       interruption.startedAt = Math.max(interruption.startedAt, await this.#lastRevisionTime());
+      // Unlike the release, the rollback of the data stops the whole stack.
+      const membersAfterRelease = await this.#databaseContainers();
       await this.#forge.rucheOk(['stack', 'rollback', 'forge', '--data', '--yes']);
+      expect(membersAfterRelease, "the database's containers").toEqual(members);
     });
-    await this.#expectOutcome('failed', members);
+    await this.#expectOutcome('failed');
   }
 
   async #deployNext(developer: Developer, { isBroken }: { isBroken: boolean }): Promise<void> {
@@ -67,11 +71,10 @@ export class Operator {
     releases.push(await this.#forge.release(developer, { version: releases.length + 2, isBroken }));
   }
 
-  async #expectOutcome(state: 'succeeded' | 'failed', members: readonly string[]): Promise<void> {
+  async #expectOutcome(state: 'succeeded' | 'failed'): Promise<void> {
     const { releases } = this.#records;
     expect(releases.at(-1)?.revisions.at(-1)?.State).toBe(state);
     expect(await this.#users.servedVersion(), 'the served version').toBe(currentVersion(releases));
-    expect(await this.#databaseContainers(), "the database's containers").toEqual(members);
   }
 
   async #lastRevisionTime(): Promise<number> {
