@@ -56,11 +56,13 @@ export class Operator {
     const members = await this.#databaseContainers();
     await this.#interrupt('broken release', async (interruption) => {
       await this.#deployNext(developer, { isBroken: true });
+      const startedAt = await this.#lastRevisionTime();
       // No request may fail during the build.
-      interruption.startedAt = Math.max(interruption.startedAt, await this.#lastRevisionTime());
+      interruption.startedAt = Math.max(interruption.startedAt, startedAt);
       // Unlike the release, the rollback of the data stops the whole stack.
       const membersAfterRelease = await this.#databaseContainers();
       await this.#forge.rucheOk(['stack', 'rollback', 'forge', '--data', '--yes']);
+      this.#records.lossWindow = { kind: 'discarded by a rollback', startedAt, endedAt: Date.now() };
       expect(membersAfterRelease, "the database's containers").toEqual(members);
     });
     await this.#expectOutcome('failed');
