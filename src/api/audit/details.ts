@@ -215,6 +215,11 @@ const v1Details: { readonly [E in V1Endpoint]?: Describe<Partial<RequestOf<E>>> 
   }),
   'POST /volume-operations/{id}/cancel': parameters('force'),
   'POST /volume-operations/move': ({ DryRun }) => ({ dryRun: DryRun || undefined }),
+  'POST /volume-records/remove': ({ Purge, Plan }) => ({
+    purge: Purge || undefined,
+    dryRun: Plan === undefined || undefined,
+  }),
+  'POST /volume-records/reset': ({ Plan }) => ({ dryRun: Plan === undefined || undefined }),
 };
 
 const byEndpoint: Readonly<Record<string, Describe>> = {

@@ -1,5 +1,6 @@
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { type AccessApi, PASSWORD, stackService, startAccessApi } from '../../../test/support/access.ts';
+import type { AuditRecord } from '../../contract/index.ts';
 import { empty } from '../http/response.ts';
 import { SLOW_UPLOAD_MS } from './middleware.ts';
 
@@ -56,6 +57,25 @@ test('distinguishes the operations on a service from an update of its spec', asy
     { Details: { canary: 'promote' } },
     { Details: { canary: 'abort' } },
     { Details: { rebalance: 'cancel' } },
+  ]);
+});
+
+test('distinguishes the plan to give up a volume from carrying it out', async () => {
+  const paula = await api.user('paula', { Role: 'admin' });
+  const send = (action: string, body: object) =>
+    api.send(paula, 'POST', `/ruche/v1/volume-records/${action}`, { Name: 'shop_data', ...body });
+  for (const confirmation of [{}, { Plan: 'fingerprint' }]) {
+    await send('remove', confirmation);
+    await send('remove', { ...confirmation, Purge: true });
+    await send('reset', confirmation);
+  }
+  expect((await records('user=paula')).map(({ Details }: AuditRecord) => Details)).toEqual([
+    { dryRun: 'true' },
+    { dryRun: 'true', purge: 'true' },
+    { dryRun: 'true' },
+    undefined,
+    { purge: 'true' },
+    undefined,
   ]);
 });
 
