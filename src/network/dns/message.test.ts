@@ -102,3 +102,10 @@ test('truncates a response that does not fit in a datagram and sets the TC flag'
     Array.from({ length: 30 }, (_, index) => `10.0.1.${index + 2}`),
   );
 });
+
+test('keeps no shared slab alive with a response', () => {
+  const message = query('web');
+  const parsed = readQuery(message) ?? expect.unreachable();
+  const response = writeResponse(message, parsed, { code: codes.noError, records: [] }, small);
+  expect(response.buffer.byteLength).toBe(response.length);
+});

@@ -111,7 +111,8 @@ export function writeResponse(
     if (size + 12 + data.length > maxBytes) break;
     size += 12 + data.length;
   }
-  const response = Buffer.allocUnsafe(size);
+  // A slab of the shared pool would outlive the young generation, and netd rarely has a full collection to free it.
+  const response = Buffer.allocUnsafeSlow(size);
   message.copy(response, 0, 0, end);
   // Set QR and AA, set TC if truncated, and copy RD from the query.
   response[2] = 0x84 | (count < records.length ? 0x02 : 0) | ((message[2] ?? 0) & 0x01);

@@ -76,5 +76,7 @@ export function socketChannel<Out, In>(socket: Socket): Channel<Out, In> {
 
 /** Starts netd, detached from this process. It listens at the socket `path` and reports `program.id` in its `hello`. */
 export function startNetd(program: HelperProgram, path: string): ChildProcess {
-  return startHelperProcess(program, { args: [path, program.id], env: {}, detached: true });
+  // Without a limit, forwarded queries let V8's young generation grow to several times the size of the rest.
+  const execArgv = ['--max-semi-space-size=1'];
+  return startHelperProcess(program, { args: [path, program.id], env: {}, execArgv, detached: true });
 }
