@@ -44,6 +44,7 @@ import { convertedDataWarnings, missingImageRefusals, repeatedRunQuestions } fro
 import { dataStopsOf, freeSpaceNotes, planData } from '../volumes/data-steps.ts';
 import { planDatabases } from '../volumes/database-files.ts';
 import { checkNoRecovery, checkNoRestore, findUnusableData } from '../volumes/existing-volumes.ts';
+import { returningCopyQuestions } from '../volumes/written-files.ts';
 import { endEarlierDeployment, lockAgainstOperations } from './earlier-deployment.ts';
 import { enforceRefusals, noteDigests, notesOfChecks } from './findings.ts';
 import { withLoginChanges } from './login-changes.ts';
@@ -150,6 +151,7 @@ export function decideSubmission(
     findings.push(
       ...convertedDataWarnings(proposed, changes),
       ...changes.flatMap((change) => repeatedRunQuestions(view, change)),
+      ...changes.flatMap(returningCopyQuestions),
     );
   const baseline = takeBaseline(proposed, changes, fallback?.lastGood ?? fallback?.content, now);
   findings.push(...warningsAbout(name, { 'deployment-ended': earlier.warnings }));

@@ -82,6 +82,27 @@ test('asks once before the writable copies of version 0.6 are discarded', () => 
   expect([up(), up()]).toEqual([[expect.stringContaining('/a becomes read-only')], []]);
 });
 
+test('does not advise ":rw" for a mount that has it', () => {
+  const world = deployedByOldVersion();
+  world.setFeatureLevel(LEVEL_0_7);
+  const { questions } = world.up({ app: { volumes: ['./users.json:/a:rw'] } }, { files });
+  expect(questions).toEqual([expect.stringMatching(/\/a becomes data.*into the project first$/)]);
+});
+
+test.each(['/a', '/a:rw'])('asks before a rollback brings the writable copy of version 0.6 back to %s', (target) => {
+  const world = deployedByOldVersion();
+  world.setFeatureLevel(LEVEL_0_7);
+  world.up({ app: { volumes: [`./users.json:${target}`] } }, { files });
+  const messages = world.startRollback(1).questions.map(({ message }) => message);
+  expect(messages).toContainEqual(expect.stringContaining('a fresh copy of /a'));
+});
+
+test('does not ask about a copy that a rollback leaves as it is', () => {
+  const world = deployedByOldVersion();
+  world.up({ app: { volumes: ['./users.json:/a:rw'] } }, { files });
+  expect(world.startRollback(1).questions).toEqual([]);
+});
+
 test.each(['{', '[{"Target":"/a"}]'])('rejects the list of files %s', (list) => {
   const app = service('app', 'app:1', { Labels: { [MOUNTED_FILES_LABEL]: list } });
   expect(() => new ComposeWorld().start([app])).toThrow(`the label ${MOUNTED_FILES_LABEL} is not valid`);

@@ -34,6 +34,7 @@ import {
 import { requireFeature, type View } from '../../../../../store/index.ts';
 import { type Finding, finding } from '../../../../runtime/write-context.ts';
 import { mountsOf, targetOf, withImplicitMounts } from '../../../../volumes/records/index.ts';
+import type { ServiceChange } from '../../revisions/compare.ts';
 import { about } from '../../revisions/errors.ts';
 import { nameOfSpec, servicesOfStack } from '../../revisions/lookup.ts';
 import { type AcceptedRequest, keepsService } from '../request/accept-request.ts';
@@ -195,6 +196,17 @@ function askAboutCopies(name: string, files: readonly DecidedFile[], live: Servi
   );
   if (changed.length === 0) return [];
   const outcomes = changed.map(({ Target, treatment }) => `${Target} becomes ${treatment}`);
-  const message = `${name}: ${formatList(outcomes)}, and what the running tasks have written there is not carried over; to keep that, copy it into the project first, and add ":rw" to the mount`;
+  const furtherStep = changed.some(({ treatment }) => treatment === 'read-only') ? ', and add ":rw" to the mount' : '';
+  const message = `${name}: ${formatList(outcomes)}, and what the running tasks have written there is not carried over; to keep that, copy it into the project first${furtherStep}`;
+  return [finding('question', 'data-at-risk', name, message)];
+}
+
+/** Asks before a rollback turns a read-only file, or one with data, into a writable copy, as a revision of version 0.6 has them. */
+export function returningCopyQuestions({ name, live, desired }: ServiceChange): Finding[] {
+  if (live === undefined) return [];
+  const copied = copiedPaths(live.Spec);
+  const returning = copiedPaths(desired?.Spec).filter((path) => !copied.includes(path));
+  if (returning.length === 0) return [];
+  const message = `${name}: in this revision, each task gets a fresh copy of ${formatList(returning)}, and what it writes there is lost; to avoid that, deploy that version from its source`;
   return [finding('question', 'data-at-risk', name, message)];
 }
