@@ -139,7 +139,9 @@ describe('stacks on one cluster', requiresDockerd, () => {
     expect(await ruche('stack previews enable toy --yes')).toMatchObject({ status: 0 });
     const name = await docker('service inspect toy_web -f {{.Spec.TaskTemplate.ContainerSpec.Image}}');
     const id = await docker(`image inspect -f {{.Id}} ${name}`);
-    for (const reference of [name, id, id.slice('sha256:'.length, 'sha256:'.length + 6)]) {
+    // The prefix ends with a letter, because `--from` takes a number for a stage.
+    const [, prefix] = /^sha256:(.{5}\d*[a-f])/.exec(id) ?? expect.unreachable();
+    for (const reference of [name, id, prefix]) {
       const { stderr } = await deploy(`FROM busybox\nCOPY --from=${reference} /b /b`);
       expect(stderr).toContain(`a preview cannot use the image ${reference}`);
     }
