@@ -9,6 +9,7 @@ import { type BuildOptions, build, type OutputFile, type Plugin } from 'esbuild'
 import { RECIPES, readRecipe } from '../src/cli/recipe/recipes.ts';
 import { type BundledHelpers, HELPER_ENTRIES, readScript, SCRIPT_NAMES } from '../src/os/index.ts';
 import { bundleDashboard } from './bundle-dashboard.ts';
+import { namedExports } from './bundle-exports.ts';
 import { RUNTIME } from './compiled-code.ts';
 import { ARCHIVE_NAME, DEFERRED_PREFIX, type FileEntry, type FileIndex } from './embedded-files.ts';
 
@@ -207,7 +208,7 @@ interface Script extends EmbeddedFile {
 
 function bundlePrograms(plugins: Plugin[]): Promise<Script[]> {
   return bundleScripts(PROGRAM_ENTRIES, 'embedded', {
-    plugins: [externalLibraries({ defersImports: true }), ...plugins],
+    plugins: [externalLibraries({ defersImports: true }), ...plugins, namedExports],
     define: {
       'import.meta.url': 'bundleUrl',
       BUNDLED_HELPERS: 'embedded.helpers',
@@ -331,7 +332,7 @@ export async function bundleClientPackage(outfile: string, plugins: Plugin[]): P
     ...common,
     ...asFunction,
     entryPoints: ['src/cli/package-main.ts'],
-    plugins: [undiciSubset, ...plugins],
+    plugins: [undiciSubset, ...plugins, namedExports],
     define: { 'import.meta.url': 'bundleUrl', BUNDLED_SCRIPTS: CLIENT_SCRIPTS, BUNDLED_RECIPES },
   });
   const text = outputFiles[0]?.text ?? '';

@@ -94,7 +94,7 @@ export const AREAS: readonly Area[] = [
     ],
   },
   {
-    folders: ['src/api/', 'src/contract/', 'src/model/'],
+    folders: ['src/api/', 'src/commands/', 'src/contract/', 'src/go-template/', 'src/model/'],
     tests: ['api/', 'conformance/', 'security/hostile-clients', 'cluster/upgrade'],
   },
   {

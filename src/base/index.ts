@@ -43,6 +43,7 @@ export type { Log } from './log.ts';
 export { withServiceNames } from './log-fields.ts';
 export { maskPasswords } from './passwords.ts';
 export type { Random } from './random.ts';
+export { shellCommandsOf, startedProgram } from './shell-commands.ts';
 export { FRAME_HEADER_BYTES, FrameParser, frameStreams, readFrameHeader } from './stream-frames.ts';
 export { decodeText } from './text.ts';
 export { isOlderVersion, releaseOf } from './versions.ts';

@@ -1,4 +1,5 @@
-import { COMMAND, expandTemplate, localVolumeMounts, type ServiceSpec, serviceModeKind } from '../model/index.ts';
+import { expandTemplate } from '../go-template/index.ts';
+import { COMMAND, localVolumeMounts, type ServiceSpec, serviceModeKind } from '../model/index.ts';
 import { checkInventory } from './check.ts';
 import { hostnameOf, type Inventory, runsOnce, type SourceNode, type SourceService } from './inventory.ts';
 

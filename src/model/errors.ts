@@ -1,6 +1,7 @@
 import { type CodeOf, defineErrors, invalidArgument } from '../base/index.ts';
-import { quoteCommand } from './commands/render.ts';
-import type { LabelScope } from './labels/rule.ts';
+import { quoteCommand } from '../commands/index.ts';
+
+export type LabelScope = 'service' | 'container' | 'cluster';
 
 const whereToSetLabels: Readonly<Record<LabelScope, string>> = {
   service: 'on the service with --label, or under deploy.labels in a stack file',
@@ -163,7 +164,6 @@ export const modelError = defineErrors({
     ({ object, names, isPlural }: { object: string; names: string; isPlural: boolean }) =>
       `${object}${isPlural ? 's' : ''} not found: ${names}`,
   ),
-  'template-invalid': invalidArgument(({ reason }: { reason: string }) => reason),
   'image-missing': invalidArgument(() => 'ContainerSpec: image reference must be provided'),
   'image-invalid': invalidArgument(
     ({ image }: { image: string }) => `ContainerSpec: ${JSON.stringify(image)} is not a valid repository/tag`,

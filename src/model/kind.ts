@@ -2,8 +2,8 @@ import type { TSchema } from 'typebox';
 import type { Feature, FeatureLevel } from './cluster/feature-level.ts';
 import type { NetworkId } from './ids.ts';
 import type { ApiObject } from './json/api-form.ts';
-import type { Network } from './network/network.ts';
-import type { TaskTemplate } from './task-template/task-template.ts';
+import type { Network } from './spec/network.ts';
+import type { TaskTemplate } from './spec/task-template.ts';
 
 /** Describes a kind of stored object `T` to the store, the API and the metrics. See docs/checklists/new-kind.md. */
 export interface Kind<T, IndexName extends string = never> {

@@ -1,7 +1,5 @@
 import { always, string, struct, time, uint64 } from './json/schema.ts';
-
-/** An RFC 3339 time in UTC with up to nine fractional digits, as Go formats it, e.g. `2026-01-02T03:04:05.678Z`. */
-export type Timestamp = string;
+import type { Timestamp } from './timestamp.ts';
 
 /**
  * The version that clients see. It only changes when a spec is accepted, so a client's read-modify-write does not

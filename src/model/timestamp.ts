@@ -1,5 +1,7 @@
 import type { Instant } from '../base/index.ts';
-import type { Timestamp } from './meta.ts';
+
+/** An RFC 3339 time in UTC with up to nine fractional digits, as Go formats it, e.g. `2026-01-02T03:04:05.678Z`. */
+export type Timestamp = string;
 
 /** Go's zero time, which clients interpret as "never". */
 export const zeroTimestamp: Timestamp = '0001-01-01T00:00:00Z';

@@ -1,6 +1,6 @@
 import { type KindName, type KindObjects, kindNames } from '../model/index.ts';
 
-/** The store has one table for each kind in model/kinds.ts. */
+/** The store has one table for each kind in model/kinds/kinds.ts. */
 export type TableName = KindName;
 
 /** The type of the objects in each table. */

@@ -10,7 +10,7 @@ const packages = readdirSync('src');
 function documentedLayers(): Map<string, number> {
   const layers = new Map<string, number>();
   let layer = 0;
-  for (const [, title, name = ''] of page.matchAll(/^\| (\w+ )?\| `(\w+)` \|/gm)) {
+  for (const [, title, name = ''] of page.matchAll(/^\| (\w+ )?\| `([\w-]+)` \|/gm)) {
     if (title !== undefined) layer++;
     layers.set(name, layer);
   }
@@ -69,4 +69,16 @@ test('the source paths on the architecture page exist', () => {
   const pattern = new RegExp(`(?<=\`(?:src/)?)(?:${packages.join('|')})/[\\w./-]+(?=\`)`, 'g');
   const paths = page.match(pattern) ?? expect.unreachable('no paths');
   expect(paths.filter((path) => !existsSync(`src/${path}`))).toEqual([]);
+});
+
+test('the architecture page lists every folder of model, below the folders that import it', () => {
+  const section = page.split('## The folders of `model`')[1]?.split('\n## ')[0] ?? '';
+  const listed: string[] = section.match(/(?<=^\| `)[\w-]+(?=\/` \|)/gm) ?? [];
+  expect(listed.toSorted()).toEqual(foldersIn('src/model').sort());
+  const rowOf = (path: string) => listed.indexOf(/^src\/model\/([^/]+)\//.exec(path)?.[1] ?? '');
+  const upward = sourceFiles('src/model')
+    .filter(({ isTest }) => !isTest)
+    .flatMap(({ path, imports }) => imports.map((imported) => ({ path, imported })))
+    .filter(({ path, imported }) => rowOf(imported) >= 0 && rowOf(imported) < rowOf(path));
+  expect(upward).toEqual([]);
 });

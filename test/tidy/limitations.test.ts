@@ -5,7 +5,7 @@ import { expect, test } from 'vitest';
 import { UNSUPPORTED as buildParameters } from '../../src/engine/embedded/build/options.ts';
 import { cliFlags, rejectUnsupported } from '../../src/engine/embedded/spec/unsupported.ts';
 import { COMMAND, hostConfigSchema } from '../../src/model/index.ts';
-import { unsupportedFeatures } from '../../src/model/service/unsupported.ts';
+import { unsupportedFeatures } from '../../src/model/spec/unsupported.ts';
 
 const DOCUMENT = 'docs/reference/limitations.md';
 const START = '<!-- Generated from src. To update it, run: npm run unit -- test/tidy/limitations.test.ts --update -->';

@@ -86,7 +86,7 @@ test('every command that a text can mention exists', () => {
   expect(names.filter((name) => subcommandOf(name.split(' ').slice(1)) === undefined)).toEqual([]);
 });
 
-const RENDERER = 'src/model/commands/';
+const RENDERER = 'src/commands/';
 const HELP = 'src/cli/help/';
 
 /** A "docker context" is also a thing, so only its subcommands count. */

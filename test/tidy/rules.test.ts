@@ -97,7 +97,7 @@ describe('packages', () => {
     expect(direct).toEqual([]);
   });
 
-  test.each(['api', 'control', 'node'])('the folders of %s have no import cycles, at any depth', (name) => {
+  test.each(['api', 'control', 'model', 'node'])('the folders of %s have no import cycles, at any depth', (name) => {
     expect(folderCycles(production.filter(({ packageName }) => packageName === name))).toEqual([]);
   });
 
@@ -151,9 +151,10 @@ describe('files', () => {
     expect(violations).toEqual([]);
   });
 
-  test('use named exports, not default or wildcard exports', () => {
+  test('use no default exports, and wildcard exports only in the indexes that tools/bundle-exports.ts expands', () => {
+    const isExpanded = (path: string) => /^src\/(model|commands|go-template)\/(.+\/)?index\.ts$/.test(path);
     const violations = production
-      .filter((file) => /^export default|^export \* from/m.test(file.text))
+      .filter(({ path, text }) => /^export default/m.test(text) || (/^export \* from/m.test(text) && !isExpanded(path)))
       .map((file) => file.path);
     expect(violations).toEqual([]);
   });

@@ -1,7 +1,6 @@
 // Every accepted option must take effect. These tests fail when a spec gains a field that no test accounts for.
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import { acceptSwarmSpec } from '../../src/model/cluster/validate.ts';
 import {
   acceptServiceSpec,
   findUnsupportedField,
@@ -11,6 +10,7 @@ import {
   type TaskSpec,
 } from '../../src/model/index.ts';
 import { fieldsOf, type GoTypeInfo, goTypeInfo } from '../../src/model/json/schema.ts';
+import { acceptSwarmSpec } from '../../src/model/settings/validate-cluster.ts';
 import { mergeTasks, optionEffects } from '../support/task-options.ts';
 
 /** The newest API version that Ruche serves. Clients cannot set newer fields. */
@@ -131,7 +131,7 @@ const observedBy: Readonly<Record<string, Readonly<Record<string, readonly strin
     ),
   },
   'test/e2e/network/mesh.test.ts': { 'routes a UDP flow to a task': ['service.EndpointSpec.Ports.Protocol'] },
-  'src/model/network/address.test.ts': { 'EnableIPv4: false, EnableIPv6: true': ['network.EnableIPv4'] },
+  'src/model/address/address.test.ts': { 'EnableIPv4: false, EnableIPv6: true': ['network.EnableIPv4'] },
   'test/e2e/network/ports.test.ts': {
     '--config-from': under('network', 'Scope ConfigOnly ConfigFrom.Network'),
   },

@@ -3,7 +3,7 @@ import { type ReactNode, useState } from 'react';
 import { Link } from 'wouter';
 import { Semaphore } from '../../src/base/index.ts';
 import { describeSource } from '../../src/contract/wording/stacks.ts';
-import { parsePreviewStack } from '../../src/model/stack/preview-name.ts';
+import { parsePreviewStack } from '../../src/model/access/preview-name.ts';
 import { get, send, v1 } from '../data/api.ts';
 import type { Application } from '../data/applications.ts';
 import { useCluster } from '../data/cluster.ts';

@@ -1,4 +1,4 @@
-import { COMMAND, commandLine } from '../../src/model/commands/names.ts';
+import { COMMAND, commandLine } from '../../src/commands/names.ts';
 import { send, USAGE_MS, useApi, v1 } from '../data/api.ts';
 import { bytes, cores, shortImage, sum } from '../data/format.ts';
 import { denial } from '../data/session.ts';

@@ -1,9 +1,9 @@
 // Rehearsals and drills. The managers run them on a sealed copy of the data, so they continue when the page is closed.
 
 import { useMutation } from '@tanstack/react-query';
+import { commandOf } from '../../src/commands/render.ts';
 import type { CloneInfo } from '../../src/contract/index.ts';
 import { describeCloneData, describeCloneResults, describeOutcome } from '../../src/contract/wording/clones.ts';
-import { commandOf } from '../../src/model/commands/render.ts';
 import { send, useApi, v1 } from '../data/api.ts';
 import { denial } from '../data/session.ts';
 import { useProtection } from '../data/volumes.ts';

@@ -1,6 +1,8 @@
 // The dialogs that back up, restore and move the data of volumes. Each follows its work to the end, as its command does.
 import { type ReactNode, useEffect, useState } from 'react';
 import { formatList } from '../../src/base/index.ts';
+import { COMMAND, commandLine } from '../../src/commands/names.ts';
+import { commandOf } from '../../src/commands/render.ts';
 import {
   describeMovePlan,
   describeMoveResult,
@@ -11,8 +13,6 @@ import {
   describeSnapshot,
   parseReplica,
 } from '../../src/contract/wording/volumes.ts';
-import { COMMAND, commandLine } from '../../src/model/commands/names.ts';
-import { commandOf } from '../../src/model/commands/render.ts';
 import { describeVolumes, OPERATION_NOUNS } from '../../src/model/wording/index.ts';
 import { send, useApi, v1 } from '../data/api.ts';
 import { useCluster } from '../data/cluster.ts';

@@ -1,6 +1,7 @@
 import { useQuery } from '@tanstack/react-query';
 import { useEffect, useState } from 'react';
 import { Link } from 'wouter';
+import { COMMAND, commandLine } from '../../src/commands/names.ts';
 import {
   describeFailure,
   describeRevisionDetails,
@@ -10,7 +11,6 @@ import {
   planRisks,
   progressRow,
 } from '../../src/contract/wording/stacks.ts';
-import { COMMAND, commandLine } from '../../src/model/commands/names.ts';
 import { refresh, send, useApi, v1 } from '../data/api.ts';
 import { quote, sentence } from '../data/format.ts';
 import { denial } from '../data/session.ts';

@@ -1,7 +1,7 @@
 import { useState } from 'react';
 import { Link } from 'wouter';
+import { COMMAND, commandLine } from '../../src/commands/names.ts';
 import { describeCircumstances, describeIncomplete, describeLog } from '../../src/contract/wording/history.ts';
-import { COMMAND, commandLine } from '../../src/model/commands/names.ts';
 import { useApi, v1 } from '../data/api.ts';
 import { useCluster } from '../data/cluster.ts';
 import { clock, dateTime, number, sentence } from '../data/format.ts';

@@ -1,6 +1,6 @@
 // The host controls. Only the server of `ruche lab` has these routes.
 import { useQuery } from '@tanstack/react-query';
-import { COMMAND } from '../../src/model/commands/names.ts';
+import { COMMAND } from '../../src/commands/names.ts';
 import { get, isLab, post, queries } from '../data/api.ts';
 import { useCluster } from '../data/cluster.ts';
 import { denial } from '../data/session.ts';

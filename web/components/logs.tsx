@@ -1,6 +1,6 @@
 import { useVirtualizer } from '@tanstack/react-virtual';
 import { useEffect, useRef, useState } from 'react';
-import { COMMAND } from '../../src/model/commands/names.ts';
+import { COMMAND } from '../../src/commands/names.ts';
 import { messageOf } from '../data/api.ts';
 import { findTask, useCluster } from '../data/cluster.ts';
 import { clock, count, quote } from '../data/format.ts';

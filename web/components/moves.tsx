@@ -1,7 +1,7 @@
 import { useMutation } from '@tanstack/react-query';
 import { useState } from 'react';
+import { COMMAND, commandLine } from '../../src/commands/names.ts';
 import { describeMovePlan, describeOperationStep } from '../../src/contract/wording/volumes.ts';
-import { COMMAND, commandLine } from '../../src/model/commands/names.ts';
 import { OPERATION_NOUNS } from '../../src/model/wording/index.ts';
 import { refresh, send, useApi, v1 } from '../data/api.ts';
 import { useCluster } from '../data/cluster.ts';

@@ -3,9 +3,9 @@
 import { use, useState } from 'react';
 import { Link, useLocation } from 'wouter';
 import { useHistoryState } from 'wouter/use-browser-location';
+import { COMMAND, commandLine } from '../../src/commands/names.ts';
+import { commandOf } from '../../src/commands/render.ts';
 import { describeFailure } from '../../src/contract/wording/stacks.ts';
-import { COMMAND, commandLine } from '../../src/model/commands/names.ts';
-import { commandOf } from '../../src/model/commands/render.ts';
 import { refresh, send, useApi, v1 } from '../data/api.ts';
 import { count, dateTime, sentence } from '../data/format.ts';
 import { denial } from '../data/session.ts';

@@ -1,4 +1,4 @@
-import { COMMAND, commandLine } from '../../src/model/commands/names.ts';
+import { COMMAND, commandLine } from '../../src/commands/names.ts';
 import { send, useApi, v1 } from '../data/api.ts';
 import { count } from '../data/format.ts';
 import { denial } from '../data/session.ts';

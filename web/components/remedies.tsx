@@ -1,6 +1,6 @@
 import type { ReactNode } from 'react';
 import { Link, useLocation } from 'wouter';
-import { commandOf, isKnownRemedy } from '../../src/model/commands/render.ts';
+import { commandOf, isKnownRemedy } from '../../src/commands/render.ts';
 import { useCluster } from '../data/cluster.ts';
 import type { Finding } from '../data/findings.ts';
 import { pageOf } from '../data/remedy-pages.ts';

@@ -1,8 +1,8 @@
 // `ruche node replace` without a new machine, because adding one needs SSH.
 import { useState } from 'react';
 import { useLocation } from 'wouter';
+import { commandOf } from '../../src/commands/render.ts';
 import { describeReplacement, nodeAddCommand } from '../../src/contract/wording/recovery.ts';
-import { commandOf } from '../../src/model/commands/render.ts';
 import { inheritedLabels } from '../../src/model/node/machine-labels.ts';
 import { send, useApi, v1 } from '../data/api.ts';
 import { dateTime, sentence } from '../data/format.ts';

@@ -1,6 +1,6 @@
 import { Link } from 'wouter';
 import { formatMs } from '../../src/base/index.ts';
-import { COMMAND, commandLine } from '../../src/model/commands/names.ts';
+import { COMMAND, commandLine } from '../../src/commands/names.ts';
 import { refresh, send, useApi, v1 } from '../data/api.ts';
 import { dateTime, sentence } from '../data/format.ts';
 import { denial } from '../data/session.ts';

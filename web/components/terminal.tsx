@@ -1,7 +1,7 @@
 import { FitAddon } from '@xterm/addon-fit';
 import { Terminal as Xterm } from '@xterm/xterm';
 import { useEffect, useRef, useState } from 'react';
-import { COMMAND, commandLine } from '../../src/model/commands/names.ts';
+import { COMMAND, commandLine } from '../../src/commands/names.ts';
 import { get, messageOf, post, SESSION_KEY } from '../data/api.ts';
 import { sentence, splitCommand } from '../data/format.ts';
 import type { Task } from '../data/types.ts';

@@ -1,5 +1,5 @@
+import { commandOf } from '../../src/commands/render.ts';
 import { lastStatesOf } from '../../src/contract/wording/volumes.ts';
-import { commandOf } from '../../src/model/commands/render.ts';
 import { describeCopyOrigin, isSetAside } from '../../src/model/wording/index.ts';
 import { useApi, v1 } from '../data/api.ts';
 import { useCluster } from '../data/cluster.ts';

@@ -1,5 +1,5 @@
 import { Link } from 'wouter';
-import { COMMAND } from '../../src/model/commands/names.ts';
+import { COMMAND } from '../../src/commands/names.ts';
 import { useApi, v1 } from '../data/api.ts';
 import { useCluster } from '../data/cluster.ts';
 import { count, sentence } from '../data/format.ts';

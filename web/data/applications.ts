@@ -1,5 +1,5 @@
 // Combines the stacks, their routes and the status into what the first page shows.
-import { parentStackOf } from '../../src/model/stack/preview-name.ts';
+import { parentStackOf } from '../../src/model/access/preview-name.ts';
 import { type Finding, worstFirst } from './findings.ts';
 import { compare } from './format.ts';
 import { isInProgress, revisionState } from './stacks.ts';

@@ -1,4 +1,6 @@
 // The dashboard shares these types with the server.
+
+export type { Remedy } from '../../src/commands/remedy.ts';
 export type * from '../../src/contract/access.ts';
 export type * from '../../src/contract/audit.ts';
 export type * from '../../src/contract/cluster.ts';
@@ -14,5 +16,4 @@ export type * from '../../src/contract/stack-operations.ts';
 export type * from '../../src/contract/stacks.ts';
 export type * from '../../src/contract/volumes.ts';
 export type * from '../../src/lab/dashboard/lab-info.ts';
-export type { Remedy } from '../../src/model/commands/remedy.ts';
 export type { BackupSnapshot, Config, Node, Service, ServiceSpec, Task } from '../../src/model/index.ts';

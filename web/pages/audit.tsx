@@ -1,6 +1,6 @@
 import { useEffect, useState } from 'react';
 import { useSearchParams } from 'wouter';
-import { COMMAND } from '../../src/model/commands/names.ts';
+import { COMMAND } from '../../src/commands/names.ts';
 import { Badge, Card, Command, Failure, Loading, Notice, Page, Table, useParam } from '../components/basics.tsx';
 import { Field, Select } from '../components/fields.tsx';
 import { useApi, v1 } from '../data/api.ts';

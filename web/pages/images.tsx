@@ -1,4 +1,4 @@
-import { COMMAND } from '../../src/model/commands/names.ts';
+import { COMMAND } from '../../src/commands/names.ts';
 import {
   Badge,
   Blank,

@@ -1,4 +1,4 @@
-import { COMMAND, commandLine } from '../../src/model/commands/names.ts';
+import { COMMAND, commandLine } from '../../src/commands/names.ts';
 import { Action, Confirm } from '../components/action.tsx';
 import {
   Badge,

@@ -1,5 +1,5 @@
 import { useMutation } from '@tanstack/react-query';
-import { COMMAND } from '../../src/model/commands/names.ts';
+import { COMMAND } from '../../src/commands/names.ts';
 import { Failure } from '../components/basics.tsx';
 import { isLab, useApi, v1 } from '../data/api.ts';
 import { logIn, startSso } from '../data/session.ts';

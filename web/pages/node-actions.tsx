@@ -1,5 +1,5 @@
 import { useState } from 'react';
-import { COMMAND, commandLine } from '../../src/model/commands/names.ts';
+import { COMMAND, commandLine } from '../../src/commands/names.ts';
 import { Action, Confirm } from '../components/action.tsx';
 import { Badge, Command, Loading, Table } from '../components/basics.tsx';
 import { Entries } from '../components/entries.tsx';

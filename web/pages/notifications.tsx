@@ -1,5 +1,5 @@
 import { useState } from 'react';
-import { COMMAND, commandLine } from '../../src/model/commands/names.ts';
+import { COMMAND, commandLine } from '../../src/commands/names.ts';
 import { Action, Confirm } from '../components/action.tsx';
 import { Ago, Badge, Card, Loading, Notice, Page, Table } from '../components/basics.tsx';
 import { Field, Select } from '../components/fields.tsx';

@@ -1,5 +1,5 @@
 import { useState } from 'react';
-import { COMMAND, commandLine } from '../../src/model/commands/names.ts';
+import { COMMAND, commandLine } from '../../src/commands/names.ts';
 import { Confirm } from '../components/action.tsx';
 import { labelFlags, useNaming } from '../components/fields.tsx';
 import { UsedBy } from '../components/objects.tsx';

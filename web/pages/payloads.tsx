@@ -1,5 +1,5 @@
 import { Link, useLocation } from 'wouter';
-import { COMMAND, commandLine } from '../../src/model/commands/names.ts';
+import { COMMAND, commandLine } from '../../src/commands/names.ts';
 import { Action, Confirm } from '../components/action.tsx';
 import {
   Ago,

@@ -1,8 +1,8 @@
 import { useQuery } from '@tanstack/react-query';
 import { type ComponentType, useState } from 'react';
 import { useLocation } from 'wouter';
+import { COMMAND, commandLine } from '../../src/commands/names.ts';
 import { describeSplitRisk } from '../../src/contract/wording/services.ts';
-import { COMMAND, commandLine } from '../../src/model/commands/names.ts';
 import { Action, Confirm } from '../components/action.tsx';
 import { Loading, Notice } from '../components/basics.tsx';
 import { Diff } from '../components/diff.tsx';

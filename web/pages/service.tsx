@@ -1,6 +1,6 @@
 import { lazy, useEffect, useState } from 'react';
 import { linesOf } from '../../src/client/live/transport.ts';
-import { COMMAND, commandLine } from '../../src/model/commands/names.ts';
+import { COMMAND, commandLine } from '../../src/commands/names.ts';
 import { AutoscaledUsage } from '../components/autoscale.tsx';
 import { Ago, Card, Empty, Failure, Loading, NotFound, Page, Stat, Table, Tabs } from '../components/basics.tsx';
 import { CanaryCard } from '../components/canary.tsx';

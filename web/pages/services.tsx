@@ -1,5 +1,5 @@
 import { Link } from 'wouter';
-import { COMMAND } from '../../src/model/commands/names.ts';
+import { COMMAND } from '../../src/commands/names.ts';
 import { Badge, Bar, Blank, Card, DeployLink, Page, Search, Table, useMatcher } from '../components/basics.tsx';
 import { ServiceLink } from '../components/objects.tsx';
 import { USAGE_MS, useApi, v1 } from '../data/api.ts';

@@ -1,6 +1,6 @@
 import { Link } from 'wouter';
-import { COMMAND, commandLine } from '../../src/model/commands/names.ts';
-import { parentStackOf } from '../../src/model/stack/preview-name.ts';
+import { COMMAND, commandLine } from '../../src/commands/names.ts';
+import { parentStackOf } from '../../src/model/access/preview-name.ts';
 import { Ago, Badge, Blank, Card, Loading, Page, Table, Tabs } from '../components/basics.tsx';
 import { DrillStack, StackClones } from '../components/clones.tsx';
 import { Deployments } from '../components/deployments.tsx';

@@ -1,6 +1,6 @@
 import { useState } from 'react';
 import { useLocation } from 'wouter';
-import { COMMAND, commandLine } from '../../src/model/commands/names.ts';
+import { COMMAND, commandLine } from '../../src/commands/names.ts';
 import { Action, Confirm } from '../components/action.tsx';
 import { Checkbox, Field, Select } from '../components/fields.tsx';
 import { Icon } from '../components/icon.tsx';

@@ -1,6 +1,7 @@
 import { useMutation } from '@tanstack/react-query';
 import { type ComponentProps, lazy, useId, useState } from 'react';
 import { formatList } from '../../src/base/index.ts';
+import { COMMAND, commandLine } from '../../src/commands/names.ts';
 import type { ListedVariable } from '../../src/contract/index.ts';
 import {
   describeCopies,
@@ -11,7 +12,6 @@ import {
   VARIABLE_SOURCES,
   writtenValues,
 } from '../../src/contract/wording/variables.ts';
-import { COMMAND, commandLine } from '../../src/model/commands/names.ts';
 import { Action, Confirm, Dismiss } from '../components/action.tsx';
 import { Ago, Badge, Boundary, Card, Failure, Loading, Notice, Table } from '../components/basics.tsx';
 import { Checkbox, Field } from '../components/fields.tsx';

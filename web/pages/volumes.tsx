@@ -1,5 +1,5 @@
 import { useQuery } from '@tanstack/react-query';
-import { COMMAND, commandLine } from '../../src/model/commands/names.ts';
+import { COMMAND, commandLine } from '../../src/commands/names.ts';
 import { TRASH_VOLUME_PREFIX } from '../../src/model/volume/trash.ts';
 import { Action, Confirm } from '../components/action.tsx';
 import { BackupProblems, Backups, lastBackupOf, useBackups } from '../components/backups.tsx';

@@ -1,12 +1,6 @@
 import { plainMessageOf } from '../../base/index.ts';
-import {
-  expandTemplate,
-  type Payload,
-  type PayloadFile,
-  type PayloadKind,
-  TemplateBudget,
-  type TemplateContext,
-} from '../../model/index.ts';
+import { expandTemplate, TemplateBudget, type TemplateContext } from '../../go-template/index.ts';
+import type { Payload, PayloadFile, PayloadKind } from '../../model/index.ts';
 import type { TaskFile } from '../dependencies.ts';
 import { agentError } from '../errors.ts';
 

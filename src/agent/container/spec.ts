@@ -1,6 +1,7 @@
 import { posix } from 'node:path';
 import { baseError } from '../../base/index.ts';
 import type { ContainerCreate } from '../../engine/index.ts';
+import type { TemplateContext } from '../../go-template/index.ts';
 import {
   belongsToPreview,
   type ContainerSpec,
@@ -27,7 +28,6 @@ import {
   TASK_LABEL,
   TASK_NAME_LABEL,
   type TaskTemplate,
-  type TemplateContext,
   taskDisplayName,
   taskTemplateContext,
   VIEWER_SOCKET_SOURCE,

@@ -1,6 +1,6 @@
 /** The `--format` option of the lists of Docker and Compose. */
 import { messageOf } from '../../base/index.ts';
-import { expandFields } from '../../model/index.ts';
+import { expandFields } from '../../go-template/index.ts';
 import { cliError } from '../errors.ts';
 import { alignColumns, printable, printableJson } from '../output.ts';
 

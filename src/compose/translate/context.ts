@@ -1,5 +1,6 @@
 import { plainMessageOf, RucheError } from '../../base/index.ts';
-import { STACK_LABEL, TemplateBudget } from '../../model/index.ts';
+import { TemplateBudget } from '../../go-template/index.ts';
+import { STACK_LABEL } from '../../model/index.ts';
 import { Budget } from '../budget.ts';
 import { type Location, located, type Note, type Problem, type ProblemCause, problemError } from '../diagnostics.ts';
 import type { ProjectFiles } from '../files.ts';

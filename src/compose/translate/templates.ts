@@ -1,4 +1,4 @@
-import { expandTemplate, type TemplateContext } from '../../model/index.ts';
+import { expandTemplate, type TemplateContext } from '../../go-template/index.ts';
 import { fail } from '../diagnostics.ts';
 import { failureOf, type Place } from './context.ts';
 

@@ -1,7 +1,7 @@
 // The dashboard imports this file, so it must import only types and files with the same rule.
-import { parseRouteHost } from '../ingress/host-name.ts';
-import { parentStackOf, stackOfClone } from '../stack/preview-name.ts';
+import { parseRouteHost } from '../address/host-name.ts';
 import type { Grant, Privilege } from './grant.ts';
+import { parentStackOf, stackOfClone } from './preview-name.ts';
 
 interface GrantOwner {
   readonly Name: string;

@@ -2,7 +2,7 @@
  * An operator can publish a port without a privilege. Managers do not know the programs of a node, so they mark the service, and
  * each node keeps it off the ports that its own programs use.
  */
-import type { PortConfig, ServiceSpec } from '../service/service-spec.ts';
+import type { PortConfig, ServiceSpec } from '../spec/service-spec.ts';
 import { STACK_LABEL } from './grant.ts';
 import type { Permissions } from './permissions.ts';
 

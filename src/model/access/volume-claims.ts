@@ -2,8 +2,8 @@
  * An operator can mount a volume without a privilege by claiming it for their stack. Managers do not know the volumes of a
  * node, so the node compares the claim with the label of a volume that already exists.
  */
-import type { Mount } from '../service/container-spec.ts';
-import type { ServiceSpec } from '../service/service-spec.ts';
+import type { Mount } from '../spec/container-spec.ts';
+import type { ServiceSpec } from '../spec/service-spec.ts';
 import { STACK_LABEL } from './grant.ts';
 import type { Permissions } from './permissions.ts';
 

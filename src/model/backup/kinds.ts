@@ -2,7 +2,8 @@
 import type { Instant } from '../../base/index.ts';
 import type { NodeId } from '../ids.ts';
 import type { Kind } from '../kind.ts';
-import type { InternalMeta, Meta, Timestamp } from '../meta.ts';
+import type { InternalMeta, Meta } from '../meta.ts';
+import type { Timestamp } from '../timestamp.ts';
 import { type Branch, isAncestorAt, predatesUpgrade, type SavedState, throughUpgrades } from '../volume/branches.ts';
 import type { SnapshotReason } from '../volume/local-snapshot.ts';
 import type { ReplicaHostname } from '../volume/replica-hostname.ts';

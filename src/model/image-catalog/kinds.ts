@@ -3,7 +3,7 @@ import type { Author } from '../access/grant.ts';
 import type { NodeId } from '../ids.ts';
 import type { Kind } from '../kind.ts';
 import type { InternalMeta, Meta } from '../meta.ts';
-import { normalImageTag, type PullCredentials } from '../service/image.ts';
+import { normalImageTag, type PullCredentials } from '../spec/image.ts';
 import { registryServerAddress } from './names.ts';
 
 /** What the configuration and the layers of an image say about it. */

@@ -1,6 +1,6 @@
 import { projectDirectories } from '../project/directories.ts';
-import { downloadPinOf, pinOf } from '../service/image.ts';
-import type { TaskTemplate } from '../task-template/task-template.ts';
+import { downloadPinOf, pinOf } from '../spec/image.ts';
+import type { TaskTemplate } from '../spec/task-template.ts';
 
 /**
  * Returns the IDs of the images without a registry that the tasks of a template may run, one for each platform. While a

@@ -1,7 +1,7 @@
 import type { Instant } from '../../base/index.ts';
 import type { Kind } from '../kind.ts';
+import type { CertificateSource } from '../labels/ingress-value-types.ts';
 import type { InternalMeta, Meta } from '../meta.ts';
-import type { CertificateSource } from './label-types.ts';
 import type { PasswordFile } from './password-file.ts';
 
 /** The certificate that the ingress nodes serve for one host name. Its times are wall-clock times. */

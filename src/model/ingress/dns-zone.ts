@@ -1,15 +1,16 @@
 /** The DNS zone that the ingress nodes serve. See docs/design/domain-failover.md#the-dns-zone. */
 import { formatList } from '../../base/index.ts';
+import { commandOf } from '../../commands/index.ts';
+import { unicastAddress } from '../address/unicast.ts';
 import type { SwarmSpec } from '../cluster/cluster.ts';
-import { commandOf } from '../commands/render.ts';
 import { modelError } from '../errors.ts';
 import type { NodeId } from '../ids.ts';
+import { isPrivateName, publicAddressesType } from '../labels/ingress-value-types.ts';
 import { labelValue } from '../labels/lookup.ts';
-import { isPublicAddress, unicastAddress } from '../node/data-path.ts';
+import { isPublicAddress } from '../node/data-path.ts';
 import type { Node } from '../node/node.ts';
+import type { ZoneReport } from '../node/proxy-report.ts';
 import { candidateNodes } from './floating-address.ts';
-import { isPrivateName, publicAddressesType } from './label-types.ts';
-import type { ZoneReport } from './proxy-report.ts';
 import { type DnsZone, isIngressNode, proxySettings, type ZoneNode } from './settings.ts';
 
 /** The node label with the addresses at which visitors reach a node, if they differ from its advertised address. */

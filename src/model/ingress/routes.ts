@@ -1,8 +1,15 @@
 import { STACK_LABEL } from '../access/grant.ts';
+import { isDnsLabel } from '../address/host-name.ts';
 import { modelError } from '../errors.ts';
-import { type Labels, labelGroups, labelInGroup, labelValue } from '../labels/lookup.ts';
-import type { ServiceSpec } from '../service/service-spec.ts';
-import { isDnsLabel } from './host-name.ts';
+import { routeProtocols } from '../labels/ingress-labels.ts';
+import {
+  type ForwardAuth,
+  isValidForwardAuth,
+  isValidHeader,
+  isValidRateLimit,
+  type RateLimit,
+  type ResponseHeader,
+} from '../labels/ingress-option-types.ts';
 import {
   addressListType,
   type CertificateSource,
@@ -13,16 +20,9 @@ import {
   routeTimeoutType,
   routeWaitType,
   secretNameOf,
-} from './label-types.ts';
-import { routeProtocols } from './labels.ts';
-import {
-  type ForwardAuth,
-  isValidForwardAuth,
-  isValidHeader,
-  isValidRateLimit,
-  type RateLimit,
-  type ResponseHeader,
-} from './option-types.ts';
+} from '../labels/ingress-value-types.ts';
+import { type Labels, labelGroups, labelInGroup, labelValue } from '../labels/lookup.ts';
+import type { ServiceSpec } from '../spec/service-spec.ts';
 import { ACME_CHALLENGE_PATH } from './settings.ts';
 
 export const MAX_ROUTES_PER_SERVICE = 20;

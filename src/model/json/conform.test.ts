@@ -1,7 +1,7 @@
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { nodeDescriptionSchema } from '../node/node.ts';
-import { serviceSpecSchema } from '../service/service-spec.ts';
+import { serviceSpecSchema } from '../spec/service-spec.ts';
 import { findTypeMismatch } from './conform.ts';
 import { decodeJson } from './decode.ts';
 import { list, string, struct, time, uint32 } from './schema.ts';

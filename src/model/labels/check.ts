@@ -1,10 +1,10 @@
 import type { Privilege } from '../access/grant.ts';
 import type { Feature } from '../cluster/feature-level.ts';
-import { modelError } from '../errors.ts';
+import { type LabelScope, modelError } from '../errors.ts';
 import { editDistance, nearestName } from '../names.ts';
 import { findLabel, isReservedLabel, type Labels, labelInGroup } from './lookup.ts';
 import { labelRegistry } from './registry.ts';
-import { type LabelRule, type LabelScope, OFF } from './rule.ts';
+import { type LabelRule, OFF } from './rule.ts';
 
 /** Only this many characters of an unknown label are compared with the known ones, which bounds the work. */
 const MAX_COMPARED_LENGTH = 100;

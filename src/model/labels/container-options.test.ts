@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { hasNetAdmin } from '../service/policies.ts';
-import type { ServiceSpec, TaskSpec } from '../service/service-spec.ts';
+import type { ServiceSpec, TaskSpec } from '../spec/service-spec.ts';
 import { labelPrivileges } from './check.ts';
 import { acceptContainerLabels } from './container.ts';
 import { containerOptionLabels } from './container-options.ts';

@@ -1,4 +1,4 @@
-import { isLoopbackAddress } from '../network/address.ts';
+import { isLoopbackAddress } from '../address/address.ts';
 import {
   cpusetType,
   deviceCgroupRulesType,

@@ -1,5 +1,5 @@
-import type { ContainerSpec } from '../service/container-spec.ts';
-import type { PortConfig, ServiceSpec } from '../service/service-spec.ts';
+import type { ContainerSpec } from '../spec/container-spec.ts';
+import type { PortConfig, ServiceSpec } from '../spec/service-spec.ts';
 import { checkLabels } from './check.ts';
 import { findLabel, isReservedLabel, type LabelName, type Labels, type LabelValue, parseLabel } from './lookup.ts';
 import { checkContainerOptions, coversPort } from './option-checks.ts';

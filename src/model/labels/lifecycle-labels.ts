@@ -1,5 +1,5 @@
+import { COMMAND } from '../../commands/index.ts';
 import { LEVEL_0_7 } from '../cluster/feature-level.ts';
-import { COMMAND } from '../commands/names.ts';
 import type { LabelRule } from './rule.ts';
 import { booleanType, choiceType, type LabelType, positiveDurationType, textType } from './value-types.ts';
 

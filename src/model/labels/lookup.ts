@@ -1,5 +1,6 @@
+import type { LabelScope } from '../errors.ts';
 import { labelRegistry } from './registry.ts';
-import type { LabelRule, LabelScope } from './rule.ts';
+import type { LabelRule } from './rule.ts';
 import type { LabelType } from './value-types.ts';
 
 export type Labels = Readonly<Record<string, string>>;

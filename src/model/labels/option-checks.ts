@@ -1,5 +1,5 @@
 import { modelError } from '../errors.ts';
-import type { PortConfig, ServiceSpec } from '../service/service-spec.ts';
+import type { PortConfig, ServiceSpec } from '../spec/service-spec.ts';
 import { type Labels, parseLabel } from './lookup.ts';
 import type { PublishAddress } from './option-types.ts';
 

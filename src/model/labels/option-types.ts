@@ -1,5 +1,5 @@
 // The values of the `ruche.container.*` labels. They reach a container runtime, so each is parsed into a typed value.
-import { formatAddress, parseAddress } from '../network/address.ts';
+import { formatAddress, parseAddress } from '../address/address.ts';
 import type { LabelType } from './value-types.ts';
 
 /** The limit on the entries of a list. The scheduler goes through some of the lists for each node. */

@@ -1,8 +1,8 @@
 // A namespace import lets the bundler drop the unused builders, which the exported `Type` object would retain.
 import * as Type from 'typebox';
-import { COMMAND } from '../commands/names.ts';
+import { COMMAND } from '../../commands/index.ts';
 import { findViolation } from '../json/validate.ts';
-import { VOLUME_NAME } from '../volume/volume-reference.ts';
+import { VOLUME_NAME } from '../spec/volume-reference.ts';
 import type { LabelRule } from './rule.ts';
 import { type LabelType, textType } from './value-types.ts';
 

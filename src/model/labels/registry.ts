@@ -1,11 +1,11 @@
-import { backupLabels } from '../backup/labels.ts';
+import { COMMAND } from '../../commands/index.ts';
 import { HOLD_LABEL, LEVEL_0_7 } from '../cluster/feature-level.ts';
-import { COMMAND } from '../commands/names.ts';
-import { ingressLabels } from '../ingress/labels.ts';
-import { cronType, timeZoneType } from '../schedule/cron.ts';
-import { affinityTargetsType, placementNodeType } from '../service/affinity-label.ts';
+import { affinityTargetsType, placementNodeType } from './affinity-label.ts';
+import { backupLabels } from './backup-labels.ts';
 import { containerOptionLabels } from './container-options.ts';
+import { cronType, timeZoneType } from './cron.ts';
 import { encryptionLabels } from './encryption-labels.ts';
+import { ingressLabels } from './ingress-labels.ts';
 import { lifecycleLabels } from './lifecycle-labels.ts';
 import { limitLabels } from './limit-labels.ts';
 import { portLabels } from './port-labels.ts';

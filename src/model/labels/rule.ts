@@ -1,13 +1,12 @@
 import type { Privilege, ValuedPrivilegeName } from '../access/grant.ts';
 import type { FeatureLevel } from '../cluster/feature-level.ts';
+import type { LabelScope } from '../errors.ts';
 import type { LabelType } from './value-types.ts';
 
 /**
  * Where a label is set. A `service` label is a policy, and changing it replaces no task. A `container` label is part of
  * the task template. A `cluster` label is part of the swarm spec.
  */
-export type LabelScope = 'service' | 'container' | 'cluster';
-
 /** A privilege that depends on the label's value, as `port:443` would. */
 export interface ValuePrivilege {
   readonly name: ValuedPrivilegeName;

@@ -1,5 +1,5 @@
-import { overlaps, parsePrefix } from './address.ts';
-import type { Network } from './network.ts';
+import { overlaps, parsePrefix } from '../address/address.ts';
+import type { Network } from '../spec/network.ts';
 import { VXLAN_OPTION } from './rules.ts';
 
 /** What a new network requests that no other network may have. */

@@ -4,7 +4,7 @@ import type { HttpRoute } from '../ingress/routes.ts';
 import type { CheckedPort, RouteTarget } from '../ingress/serving.ts';
 import type { ProxySettings } from '../ingress/settings.ts';
 import type { BalancingAlgorithm, MeshMode } from '../labels/value-types.ts';
-import type { NetworkSettings, TunnelKey } from './network.ts';
+import type { NetworkSettings, TunnelKey } from '../spec/network.ts';
 
 /** The data path MTU in bytes that is assumed for a node that does not report one. */
 export const DEFAULT_DATA_PATH_MTU = 1500;

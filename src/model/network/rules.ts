@@ -3,8 +3,8 @@ import { modelError } from '../errors.ts';
 import type { NetworkId } from '../ids.ts';
 import { hasHttpRoutes } from '../ingress/routes.ts';
 import type { Labels } from '../labels/lookup.ts';
-import type { ServiceSpec } from '../service/service-spec.ts';
-import type { NetworkSpec } from './network.ts';
+import type { NetworkSpec } from '../spec/network.ts';
+import type { ServiceSpec } from '../spec/service-spec.ts';
 
 /** The driver option that sets and shows a network's VXLAN IDs, as a comma-separated list. */
 export const VXLAN_OPTION = 'com.docker.network.driver.overlay.vxlanid_list';

@@ -1,6 +1,3 @@
-import { modelError } from '../errors.ts';
-import { canonical } from '../json/canonical.ts';
-import { checkDnsName } from '../names.ts';
 import {
   formatPrefix,
   overlaps,
@@ -9,10 +6,13 @@ import {
   parsePrefix,
   prefixContains,
   prefixSize,
-} from './address.ts';
-import { type NetworkSpec, networkCreateSchema } from './network.ts';
+} from '../address/address.ts';
+import { specialRangeConflict } from '../address/special-ranges.ts';
+import { modelError } from '../errors.ts';
+import { canonical } from '../json/canonical.ts';
+import { checkDnsName } from '../names.ts';
+import { type NetworkSpec, networkCreateSchema } from '../spec/network.ts';
 import { isClusterWide, MTU_LIMITS, MTU_OPTION, requestedVxlanIds, VXLAN_OPTION } from './rules.ts';
-import { specialRangeConflict } from './special-ranges.ts';
 
 const drivers = new Set(['overlay', 'bridge', 'macvlan', 'ipvlan', 'host', 'null']);
 

@@ -1,5 +1,4 @@
-import { COMMAND } from '../commands/names.ts';
-import { quoteCommand } from '../commands/render.ts';
+import { COMMAND, quoteCommand } from '../../commands/index.ts';
 
 /** How the cluster treats one type of node condition. See docs/checklists/new-node-condition.md. */
 interface ConditionTraits {

@@ -1,5 +1,5 @@
+import { parseAddress, prefixContains, prefixOf } from '../address/address.ts';
 import { modelError } from '../errors.ts';
-import { parseAddress, prefixContains, prefixOf } from '../network/address.ts';
 import type { Node } from './node.ts';
 
 /** A placement constraint: `key == value` or `key != value`. */

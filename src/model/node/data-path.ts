@@ -1,4 +1,5 @@
-import { formatAddress, parseAddress, parsePrefix, prefixContains } from '../network/address.ts';
+import { parseAddress, parsePrefix, prefixContains } from '../address/address.ts';
+import { unicastAddress } from '../address/unicast.ts';
 import type { Node } from './node.ts';
 
 /**
@@ -6,21 +7,6 @@ import type { Node } from './node.ts';
  * network uses the smallest MTU of its nodes, so one node could otherwise stop the traffic between all others.
  */
 export const MIN_DATA_PATH_MTU = 576;
-
-/** The unspecified, multicast, broadcast and IPv4-mapped ranges. The kernel refuses or rewrites such destinations. */
-const NOT_UNICAST = ['0.0.0.0/8', '224.0.0.0/4', '255.255.255.255/32', '::/128', '::ffff:0:0/96', 'ff00::/8'].map(
-  parsePrefix,
-);
-
-/**
- * Parses an address that a node reported, and returns it in the form in which the kernel lists it. Returns `undefined`
- * unless it is the IP address of a single host. Only the result may reach `ip`, `bridge`, `nft` or `wg`.
- */
-export function unicastAddress(text: string): string | undefined {
-  const address = parseAddress(text);
-  if (address === undefined || NOT_UNICAST.some((range) => prefixContains(range, address))) return undefined;
-  return formatAddress(address);
-}
 
 /** Returns the address at which other nodes send overlay traffic to a node, or `undefined` if it has no usable one. */
 export function dataPathAddressOf({ Description, Status }: Node): string | undefined {

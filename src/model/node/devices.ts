@@ -1,11 +1,12 @@
 // The devices and addresses that a container needs from its node, and how they are matched with what a node reports.
+
+import { isLoopbackAddress } from '../address/address.ts';
 import { containerLabelValue } from '../labels/container.ts';
 import type { Labels } from '../labels/lookup.ts';
 import { formatGpuRequest, type GpuRequest } from '../labels/option-types.ts';
-import { isLoopbackAddress } from '../network/address.ts';
-import type { ContainerSpec, GenericResource } from '../service/container-spec.ts';
-import { hasSnapshots } from '../service/local-volumes.ts';
-import { CDI_RESOURCE_PREFIX } from './generic-resources.ts';
+import type { ContainerSpec, GenericResource } from '../spec/container-spec.ts';
+import { CDI_RESOURCE_PREFIX } from '../spec/generic-resources.ts';
+import { hasSnapshots } from '../volume/local-volumes.ts';
 import type { Node } from './node.ts';
 
 /** A node reports at most this many paths below /dev, those with the fewest components first. */

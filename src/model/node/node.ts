@@ -2,12 +2,12 @@ import type { Static } from 'typebox';
 import type { Instant } from '../../base/index.ts';
 import type { RucheVersion } from '../cluster/feature-level.ts';
 import type { NodeId, TaskId } from '../ids.ts';
-import type { ProxyReport } from '../ingress/proxy-report.ts';
 import { always, int64, list, map, string, stringEnum, struct } from '../json/schema.ts';
 import type { InternalMeta, Meta } from '../meta.ts';
-import type { NetworkAttachment, TunnelKey } from '../network/network.ts';
-import { genericResourceSchema } from '../service/container-spec.ts';
+import { genericResourceSchema } from '../spec/container-spec.ts';
+import type { NetworkAttachment, TunnelKey } from '../spec/network.ts';
 import type { NodeCondition } from './condition-types.ts';
+import type { ProxyReport } from './proxy-report.ts';
 import type { RuncReport } from './runc.ts';
 
 export const nodeSpecSchema = struct('NodeSpec', {

@@ -1,6 +1,7 @@
 import type { Instant } from '../../base/index.ts';
 import { changedAttribute, type Kind } from '../kind.ts';
-import type { InternalMeta, Meta, Timestamp } from '../meta.ts';
+import type { InternalMeta, Meta } from '../meta.ts';
+import type { Timestamp } from '../timestamp.ts';
 
 /** A `heartbeat` destination gets no messages. The leader only requests its URL at an interval. */
 export const destinationFormats = ['json', 'slack', 'discord', 'ntfy', 'heartbeat'] as const;

@@ -1,4 +1,4 @@
-import type { VolumeReference } from '../volume/volume-reference.ts';
+import type { VolumeReference } from '../spec/volume-reference.ts';
 import type { ConflictResolution } from './directories.ts';
 
 /** Has a node find what another version of the project's files would do to a volume. */

@@ -1,8 +1,8 @@
+import { stackOfClone } from '../access/preview-name.ts';
 import { containerLabelValue } from '../labels/container.ts';
 import { PROJECT_DIRECTORIES_LABEL, type ProjectDirectory } from '../labels/project-labels.ts';
-import { type PayloadFile, payloadFiles } from '../service/payload-files.ts';
-import type { TaskSpec } from '../service/service-spec.ts';
-import { stackOfClone } from '../stack/preview-name.ts';
+import { type PayloadFile, payloadFiles } from '../secret/payload-files.ts';
+import type { TaskSpec } from '../spec/service-spec.ts';
 
 /** What happens to a file that both the project and the application have changed. */
 export const conflictResolutions = ['keep', 'overwrite'] as const;

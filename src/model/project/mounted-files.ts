@@ -4,8 +4,8 @@ import * as Type from 'typebox';
 import { formatList } from '../../base/index.ts';
 import { modelError } from '../errors.ts';
 import { findViolation } from '../json/validate.ts';
-import type { ServiceSpec } from '../service/service-spec.ts';
-import { VOLUME_NAME } from '../volume/volume-reference.ts';
+import type { ServiceSpec } from '../spec/service-spec.ts';
+import { VOLUME_NAME } from '../spec/volume-reference.ts';
 
 /**
  * A client lists the files of a service in this service label, and mounts them read-only. Only the cluster knows the

@@ -1,8 +1,8 @@
 import { STACK_LABEL } from '../access/grant.ts';
+import type { AffinityTarget } from '../labels/affinity-label.ts';
 import { checkLabels } from '../labels/check.ts';
 import { type Labels, labelValue } from '../labels/lookup.ts';
-import type { AffinityTarget } from './affinity-label.ts';
-import type { ServiceSpec } from './service-spec.ts';
+import type { ServiceSpec } from '../spec/service-spec.ts';
 
 /** A rule that keeps the tasks of a service together with, or apart from, those of another service in its stack. */
 export interface AffinityRule extends AffinityTarget {

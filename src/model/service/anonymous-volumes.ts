@@ -1,12 +1,12 @@
 /** Decides which anonymous volumes of a service a deployment keeps. A `VOLUME` of the image is an anonymous volume too. */
 import { formatList } from '../../base/index.ts';
 import { labelValue } from '../labels/lookup.ts';
+import type { Mount } from '../spec/container-spec.ts';
+import type { ServiceSpec } from '../spec/service-spec.ts';
+import { isIgnoredMount, isScratchPath, normalPath, volumeAffinityOf } from '../volume/local-volumes.ts';
 import { isAutoscaled } from './autoscale.ts';
-import type { Mount } from './container-spec.ts';
-import { isIgnoredMount, isScratchPath, normalPath, volumeAffinityOf } from './local-volumes.ts';
 import { desiredReplicas, serviceModeKind } from './policies.ts';
 import { isJob } from './service.ts';
-import type { ServiceSpec } from './service-spec.ts';
 
 export function isAnonymous({ Type, Source, ReadOnly, VolumeOptions }: Mount): boolean {
   return Type === 'volume' && !Source && !ReadOnly && VolumeOptions?.DriverConfig === undefined;

@@ -2,10 +2,10 @@
 import { modelError } from '../errors.ts';
 import type { EventAttributes } from '../kind.ts';
 import { labelValue } from '../labels/lookup.ts';
-import type { Timestamp } from '../meta.ts';
+import type { ServiceSpec } from '../spec/service-spec.ts';
+import type { Timestamp } from '../timestamp.ts';
 import { desiredReplicas, serviceModeKind } from './policies.ts';
 import type { AutoscaleState, ScalingDecision, Service } from './service.ts';
-import type { ServiceSpec } from './service-spec.ts';
 
 const MAX_LABEL = 'ruche.autoscale.max';
 const KEPT_DECISIONS = 30;

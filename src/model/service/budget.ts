@@ -1,10 +1,10 @@
 /** The label `ruche.max-unavailable`. See docs/design/replicated-databases.md. */
 import { modelError } from '../errors.ts';
 import { labelValue } from '../labels/lookup.ts';
-import { belongsToPreview } from '../stack/preview.ts';
+import type { ServiceSpec } from '../spec/service-spec.ts';
 import { hasPrimaryProbe } from '../task/probes.ts';
 import { desiredReplicas, drainPolicy, rollbackPolicy, serviceModeKind, updatePolicy } from './policies.ts';
-import type { ServiceSpec } from './service-spec.ts';
+import { belongsToPreview } from './preview.ts';
 
 const LABEL = 'ruche.max-unavailable';
 

@@ -1,12 +1,12 @@
 import { modelError } from '../errors.ts';
 import { labelValue } from '../labels/lookup.ts';
 import { MAX_CANARY_REPLICAS } from '../labels/value-types.ts';
+import { hasFixedHostPort } from '../spec/ports.ts';
+import type { ServiceSpec } from '../spec/service-spec.ts';
+import { dataMounts, localVolumeMounts } from '../volume/local-volumes.ts';
 import { IMPLICIT_VOLUME_LABEL } from '../volume/volume-record.ts';
-import { dataMounts, localVolumeMounts } from './local-volumes.ts';
 import { desiredReplicas, serviceModeKind } from './policies.ts';
-import { hasFixedHostPort } from './ports.ts';
 import type { Service } from './service.ts';
-import type { ServiceSpec } from './service-spec.ts';
 
 /** Returns how many replicas an update to this spec changes before it waits, or `undefined` if it does not wait. */
 export function canarySize(spec: ServiceSpec): number | undefined {

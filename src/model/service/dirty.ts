@@ -3,12 +3,12 @@ import { equalCanonical } from '../json/canonical.ts';
 import type { Labels } from '../labels/lookup.ts';
 import { matchesConstraints, parseConstraints } from '../node/constraint.ts';
 import type { Node } from '../node/node.ts';
-import type { TaskTemplate } from '../task-template/task-template.ts';
-import { hasViewerSocket } from './api-socket.ts';
+import { hasViewerSocket } from '../spec/api-socket.ts';
+import { isSameImage } from '../spec/image.ts';
+import type { TaskTemplate } from '../spec/task-template.ts';
+import { hasStandby } from '../volume/local-volumes.ts';
 import { normalPlacement, normalTask } from './equivalence.ts';
 import { isExclusive } from './exclusive.ts';
-import { isSameImage } from './image.ts';
-import { hasStandby } from './local-volumes.ts';
 
 /** How two task templates of a service differ. `placement` means that they differ in placement only. */
 export type TemplateDifference = 'none' | 'placement' | 'other';

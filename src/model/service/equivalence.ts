@@ -1,8 +1,8 @@
 import { compareText } from '../../base/index.ts';
 import { equalCanonical } from '../json/canonical.ts';
-import type { ContainerSpec, Mount } from './container-spec.ts';
+import type { ContainerSpec, Mount } from '../spec/container-spec.ts';
+import type { EndpointSpec, Placement, ServiceSpec, TaskSpec } from '../spec/service-spec.ts';
 import { restartPolicy, rollbackPolicy, stopGraceMs, taskSpecOf, updatePolicy } from './policies.ts';
-import type { EndpointSpec, Placement, ServiceSpec, TaskSpec } from './service-spec.ts';
 
 /*
  * Clients write the same service in different ways. For example, `docker service update` sorts the mounts, `docker stack

@@ -1,10 +1,10 @@
 /** Services with the label `ruche.unreachable.action=stop`. See docs/design/tasks.md#leases. */
 import { modelError } from '../errors.ts';
 import { type Labels, labelValue } from '../labels/lookup.ts';
+import type { ServiceSpec } from '../spec/service-spec.ts';
+import { hasOneReplica, hasRequiredData, networkVolumeMounts } from '../volume/local-volumes.ts';
 import { TASK_LEASE_MS } from '../wording/index.ts';
-import { hasOneReplica, hasRequiredData, networkVolumeMounts } from './local-volumes.ts';
 import { drainPolicy, OVERLAP_LABEL, rollbackPolicy, serviceModeKind, updatePolicy } from './policies.ts';
-import type { ServiceSpec } from './service-spec.ts';
 
 export { TASK_LEASE_MS };
 

@@ -1,9 +1,9 @@
 /** Finds the published ports that are probably left over from development, and that would expose something on a cluster. */
-import { COMMAND } from '../commands/names.ts';
+import { COMMAND } from '../../commands/index.ts';
 import { type HttpRoute, httpRoutes } from '../ingress/routes.ts';
 import { publishAddressesOf } from '../labels/container.ts';
 import type { Labels } from '../labels/lookup.ts';
-import type { PortConfig, ServiceSpec } from './service-spec.ts';
+import type { PortConfig, ServiceSpec } from '../spec/service-spec.ts';
 
 /** The default ports of databases and caches. Ports that web applications use too, such as 8123 and 9000, are left out. */
 const DATABASE_PORTS: ReadonlyMap<number, string> = new Map([

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { acceptContainerLabels } from '../labels/container.ts';
-import type { ContainerSpec, Mount } from './container-spec.ts';
-import type { TaskSpec } from './service-spec.ts';
+import type { ContainerSpec, Mount } from '../spec/container-spec.ts';
+import type { TaskSpec } from '../spec/service-spec.ts';
 import { acceptServiceSpec } from './validate.ts';
 
 const accept = (task: TaskSpec) =>

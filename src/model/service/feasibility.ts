@@ -1,13 +1,13 @@
+import { parseAddress } from '../address/address.ts';
 import { modelError } from '../errors.ts';
-import { parseAddress } from '../network/address.ts';
-import { CDI_RESOURCE_PREFIX } from '../node/generic-resources.ts';
-import type { ContainerSpec, Healthcheck, ResourceRequirements } from './container-spec.ts';
-import { dataMounts } from './local-volumes.ts';
+import type { ContainerSpec, Healthcheck, ResourceRequirements } from '../spec/container-spec.ts';
+import { CDI_RESOURCE_PREFIX } from '../spec/generic-resources.ts';
+import type { ServiceSpec, TaskSpec } from '../spec/service-spec.ts';
+import { sampleMounts } from '../spec/template-check.ts';
+import { dataMounts } from '../volume/local-volumes.ts';
 import { logOptionsProblem } from './log-options.ts';
 import { mountsProblem } from './mount-checks.ts';
 import { taskNetworks } from './policies.ts';
-import type { ServiceSpec, TaskSpec } from './service-spec.ts';
-import { sampleMounts } from './template-check.ts';
 
 const MAX_PORT = 65_535;
 /**

@@ -1,6 +1,6 @@
 import { findLabel } from '../labels/lookup.ts';
-import type { Mount } from './container-spec.ts';
-import { cleanPath } from './payload-files.ts';
+import { cleanPath } from '../secret/payload-files.ts';
+import type { Mount } from '../spec/container-spec.ts';
 
 /** The options of the local volume driver, each with the other options that it requires. */
 const localVolumeOptions: ReadonlyMap<string, readonly string[]> = new Map([

@@ -6,12 +6,12 @@
  *   proxy. A mail server would take them for trusted neighbors, so they are not served.
  */
 import { STACK_LABEL } from '../access/grant.ts';
+import { parentStackOf } from '../access/preview-name.ts';
 import type { Cluster, InheritedAccess } from '../cluster/cluster.ts';
 import { hasFeatureLevel, LEVEL_0_7 } from '../cluster/feature-level.ts';
 import { publishAddressesOf } from '../labels/container.ts';
 import { labelValue } from '../labels/lookup.ts';
-import { parentStackOf } from '../stack/preview-name.ts';
-import type { PortConfig, ServiceSpec } from './service-spec.ts';
+import type { PortConfig, ServiceSpec } from '../spec/service-spec.ts';
 
 export const METADATA_LABEL = 'ruche.network.metadata';
 export const IPV6_LABEL = 'ruche.ports.ipv6';

@@ -1,11 +1,11 @@
 /** What matters when the old and the new task of a service run at once. */
 
 import { labelValue } from '../labels/lookup.ts';
+import type { Mount } from '../spec/container-spec.ts';
+import type { ServiceSpec } from '../spec/service-spec.ts';
 import { IMPLICIT_VOLUME_LABEL } from '../volume/volume-record.ts';
-import type { Mount } from './container-spec.ts';
 import { isExclusive } from './exclusive.ts';
 import { updatePolicy } from './policies.ts';
-import type { ServiceSpec } from './service-spec.ts';
 
 export const ROLLOUT_BLOCKS = ['UpdateConfig', 'RollbackConfig'] as const;
 export type RolloutBlock = (typeof ROLLOUT_BLOCKS)[number];

@@ -1,6 +1,6 @@
 /** A placeholder is a service without tasks that `ruche run` has deployed, so that a command can use its image and its volumes. */
 import { labelValue } from '../labels/lookup.ts';
-import type { ServiceSpec } from './service-spec.ts';
+import type { ServiceSpec } from '../spec/service-spec.ts';
 
 const PLACEHOLDER_LABEL = 'ruche.run.placeholder';
 

@@ -3,12 +3,12 @@ import { hasHttpRoutes } from '../ingress/routes.ts';
 import { containerLabelValue } from '../labels/container.ts';
 import { type Labels, labelValue } from '../labels/lookup.ts';
 import type { BalancingAlgorithm, MeshMode } from '../labels/value-types.ts';
-import { belongsToPreview } from '../stack/preview.ts';
+import type { ContainerSpec, GenericResource } from '../spec/container-spec.ts';
+import type { ServiceSpec, TaskSpec, UpdateConfig } from '../spec/service-spec.ts';
 import { probesOf } from '../task/probes.ts';
 import type { Task } from '../task/task.ts';
-import type { ContainerSpec, GenericResource } from './container-spec.ts';
-import { hasRequiredData } from './local-volumes.ts';
-import type { ServiceSpec, TaskSpec, UpdateConfig } from './service-spec.ts';
+import { hasRequiredData } from '../volume/local-volumes.ts';
+import { belongsToPreview } from './preview.ts';
 
 /** Swarm's defaults for the blocks and fields that a spec omits. */
 const DEFAULT_RESTART_DELAY_MS = 5_000;

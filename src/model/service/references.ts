@@ -1,7 +1,7 @@
 import { modelError } from '../errors.ts';
+import { checkPayloadFiles } from '../secret/payload-files.ts';
+import type { ContainerSpec } from '../spec/container-spec.ts';
 import { specsInUse } from './canary.ts';
-import type { ContainerSpec } from './container-spec.ts';
-import { checkPayloadFiles } from './payload-files.ts';
 
 /** A reference from a service spec to a secret or config. Both the ID and the name must match a stored object. */
 export interface Reference {

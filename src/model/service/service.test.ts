@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
 import type { ServiceId } from '../ids.ts';
+import type { ServiceMode } from '../spec/service-spec.ts';
 import type { Service } from './service.ts';
 import { withNextJobIteration } from './service.ts';
-import type { ServiceMode } from './service-spec.ts';
 
 const serviceOf = (Mode: ServiceMode): Service => ({
   ID: 's' as ServiceId,

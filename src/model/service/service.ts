@@ -1,9 +1,8 @@
 import type { Instant } from '../../base/index.ts';
 import type { NetworkId, ServiceId, TaskId } from '../ids.ts';
 import type { RouteTransfer } from '../ingress/serving.ts';
-import type { InternalMeta, Meta, Timestamp } from '../meta.ts';
-import { acceptSchedule, type CronState, isScheduled } from '../schedule/scheduled-job.ts';
-import type { ReleaseCheck } from '../stack/release-checks.ts';
+import type { InternalMeta, Meta } from '../meta.ts';
+import type { ReleaseCheck } from '../release/release-checks.ts';
 import {
   digestOfReference,
   type ImagePin,
@@ -11,11 +10,13 @@ import {
   type PullCredentials,
   pinOf,
   type ServiceImage,
-} from './image.ts';
+} from '../spec/image.ts';
+import type { Run } from '../spec/run.ts';
+import type { EndpointSpec, PortConfig, ServiceSpec } from '../spec/service-spec.ts';
+import type { Timestamp } from '../timestamp.ts';
 import { serviceModeKind } from './policies.ts';
 import type { Rebalance } from './rebalance.ts';
-import type { Run } from './run.ts';
-import type { EndpointSpec, PortConfig, ServiceSpec } from './service-spec.ts';
+import { acceptSchedule, type CronState, isScheduled } from './scheduled-job.ts';
 import type { UpdateReason } from './update-reason.ts';
 
 export type UpdateState =

@@ -1,11 +1,17 @@
+import { databaseMountOf } from '../database/database.ts';
 import { httpRoutes } from '../ingress/routes.ts';
+import { hasFixedHostPort } from '../spec/ports.ts';
+import type { ServiceSpec } from '../spec/service-spec.ts';
 import { hasPrimaryProbe } from '../task/probes.ts';
+import {
+  dataMounts,
+  dataNameOf,
+  hasOneReplica,
+  networkVolumeMounts,
+  rebuildsVolumes,
+} from '../volume/local-volumes.ts';
 import { type AffinityRule, affinityRules, affinityTargetNames, requiresSameNode, runsOnAnyNode } from './affinity.ts';
-import { databaseMountOf } from './database.ts';
-import { dataMounts, dataNameOf, hasOneReplica, networkVolumeMounts, rebuildsVolumes } from './local-volumes.ts';
 import { usesHostNetwork } from './policies.ts';
-import { hasFixedHostPort } from './ports.ts';
-import type { ServiceSpec } from './service-spec.ts';
 
 /**
  * Returns the volumes and host paths whose data several replicas would split between their nodes, although their clients expect

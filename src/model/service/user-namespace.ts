@@ -2,14 +2,14 @@
 
 import { claimingStack } from '../access/volume-claims.ts';
 import { containerLabelValue } from '../labels/container.ts';
-import { CDI_RESOURCE_PREFIX } from '../node/generic-resources.ts';
-import { DOCKER_SOCKETS, hasViewerSocket } from './api-socket.ts';
-import type { ContainerSpec, Mount } from './container-spec.ts';
+import { cleanPath } from '../secret/payload-files.ts';
+import { DOCKER_SOCKETS, hasViewerSocket } from '../spec/api-socket.ts';
+import type { ContainerSpec, Mount } from '../spec/container-spec.ts';
+import { CDI_RESOURCE_PREFIX } from '../spec/generic-resources.ts';
+import type { ServiceSpec } from '../spec/service-spec.ts';
+import { isWithinPath } from '../volume/local-volumes.ts';
 import { capabilityName } from './equivalence.ts';
-import { isWithinPath } from './local-volumes.ts';
-import { cleanPath } from './payload-files.ts';
 import { taskNetworks } from './policies.ts';
-import type { ServiceSpec } from './service-spec.ts';
 
 /** These work in a user namespace. A hardened service often drops all capabilities, and adds some of these again. */
 const NAMESPACED_CAPABILITIES: ReadonlySet<string> = new Set(

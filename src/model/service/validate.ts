@@ -5,26 +5,9 @@ import type { Integer } from '../json/schema.ts';
 import { checkLabels } from '../labels/check.ts';
 import { checkDnsName } from '../names.ts';
 import { parseConstraints } from '../node/constraint.ts';
-import { checkCronLabels } from '../schedule/scheduled-job.ts';
-import { affinityRules } from './affinity.ts';
-import { checkAutoscaleLabels } from './autoscale.ts';
-import { checkBudget } from './budget.ts';
-import { checkCanaryLabels } from './canary.ts';
-import { convertedServiceSpec } from './canonical.ts';
-import type { ContainerSpec, Healthcheck, ResourceRequirements } from './container-spec.ts';
-import { checkConversion } from './convert-checks.ts';
-import { checkExclusiveSpec } from './exclusive.ts';
-import { checkFeasible } from './feasibility.ts';
-import {
-  hasBackupSchedule,
-  hasSnapshots,
-  hasStandby,
-  localVolumeMounts,
-  snapshotMounts,
-  standbyObstacle,
-} from './local-volumes.ts';
-import { forwardsPackets, hasNetAdmin } from './policies.ts';
-import { checkReferences } from './references.ts';
+import { convertedServiceSpec } from '../spec/canonical.ts';
+import type { ContainerSpec, Healthcheck, ResourceRequirements } from '../spec/container-spec.ts';
+import { checkConversion } from '../spec/convert-checks.ts';
 import {
   type EndpointSpec,
   type ServiceMode,
@@ -32,8 +15,25 @@ import {
   serviceSpecSchema,
   type TaskSpec,
   type UpdateConfig,
-} from './service-spec.ts';
-import { checkTemplates } from './template-check.ts';
+} from '../spec/service-spec.ts';
+import { checkTemplates } from '../spec/template-check.ts';
+import {
+  hasBackupSchedule,
+  hasSnapshots,
+  hasStandby,
+  localVolumeMounts,
+  snapshotMounts,
+  standbyObstacle,
+} from '../volume/local-volumes.ts';
+import { affinityRules } from './affinity.ts';
+import { checkAutoscaleLabels } from './autoscale.ts';
+import { checkBudget } from './budget.ts';
+import { checkCanaryLabels } from './canary.ts';
+import { checkExclusiveSpec } from './exclusive.ts';
+import { checkFeasible } from './feasibility.ts';
+import { forwardsPackets, hasNetAdmin } from './policies.ts';
+import { checkReferences } from './references.ts';
+import { checkCronLabels } from './scheduled-job.ts';
 
 const MIN_NANO_CPUS = 1e6;
 const MIN_MEMORY_BYTES = 4 * 1024 * 1024;

@@ -2,14 +2,14 @@
 import type { Instant } from '../../base/index.ts';
 import type { BackupSnapshot } from '../backup/kinds.ts';
 import { LEVEL_0_7 } from '../cluster/feature-level.ts';
-import type { ConfigSpec } from '../config/config.ts';
 import type { NodeId } from '../ids.ts';
 import type { Kind } from '../kind.ts';
 import type { InternalMeta, Meta } from '../meta.ts';
-import type { NetworkSpec } from '../network/network.ts';
+import type { EntryPoint, Regression, ReleaseBaseline } from '../release/release-checks.ts';
+import type { ConfigSpec } from '../secret/config.ts';
 import type { PayloadKind } from '../secret/payload.ts';
-import type { ImagePin } from '../service/image.ts';
-import type { EntryPoint, Regression, ReleaseBaseline } from './release-checks.ts';
+import type { ImagePin } from '../spec/image.ts';
+import type { NetworkSpec } from '../spec/network.ts';
 import type { RevisionService } from './revision.ts';
 
 /** How long a clone outlives the last renewal by its client, in milliseconds. */

@@ -1,8 +1,8 @@
 /** What a stack remembers of its jobs, because their tasks are deleted. See docs/design/replica-state.md. */
 import { compareText, fnv1a64, type Instant } from '../../base/index.ts';
 import { projectDirectories } from '../project/directories.ts';
-import { type ImagePin, pinDigest } from '../service/image.ts';
-import type { TaskSpec } from '../service/service-spec.ts';
+import { type ImagePin, pinDigest } from '../spec/image.ts';
+import type { TaskSpec } from '../spec/service-spec.ts';
 
 /** What a job does. Its secrets and configs are left out, so that a rotation makes no new version. */
 export interface JobVersion {

@@ -3,7 +3,7 @@
 import type { BackupSnapshot } from '../backup/kinds.ts';
 import type { NodeId, ServiceId } from '../ids.ts';
 import type { PayloadKind, Rotation } from '../secret/payload.ts';
-import type { VolumeReference } from '../volume/volume-reference.ts';
+import type { VolumeReference } from '../spec/volume-reference.ts';
 
 export const operationKinds = ['restart', 'rotation', 'restore'] as const;
 

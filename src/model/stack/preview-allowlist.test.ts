@@ -4,7 +4,7 @@ import { fieldsOf, type GoTypeInfo, goTypeInfo } from '../json/schema.ts';
 import { labelRegistry } from '../labels/registry.ts';
 import { maxUnavailable } from '../service/budget.ts';
 import { drainPolicy } from '../service/policies.ts';
-import { type ServiceSpec, serviceSpecSchema } from '../service/service-spec.ts';
+import { type ServiceSpec, serviceSpecSchema } from '../spec/service-spec.ts';
 import { type Classification, findExcludedOptions, previewFields, previewLabels } from './preview-allowlist.ts';
 
 const ADVICE = 'list each one once in preview-allowlist.ts, as allowed or as excluded';

@@ -11,7 +11,7 @@ import { fieldsOf, type GoTypeInfo, goTypeInfo, isSet } from '../json/schema.ts'
 import { findLabel, type Labels } from '../labels/lookup.ts';
 import { DERIVED_CONTAINER_LABELS, WRITABLE_FILES_LABEL } from '../project/container-labels.ts';
 import { MOUNTED_FILES_LABEL, READ_ONLY_FILES_LABEL } from '../project/mounted-files.ts';
-import { type ServiceSpec, serviceSpecSchema } from '../service/service-spec.ts';
+import { type ServiceSpec, serviceSpecSchema } from '../spec/service-spec.ts';
 import { IMPLICIT_VOLUME_LABEL } from '../volume/volume-record.ts';
 
 /** A drain waits for a task to stop, so a preview gets no more time than a service has by default. */

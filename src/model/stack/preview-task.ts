@@ -1,9 +1,9 @@
 /** Makes the tasks of previews yield to other stacks, whatever their stored specs say. See docs/design/previews.md. */
 import { msToNanos } from '../duration.ts';
 import { stopGraceMs } from '../service/policies.ts';
-import type { TaskSpec } from '../service/service-spec.ts';
-import type { TaskTemplate } from '../task-template/task-template.ts';
-import { belongsToPreview } from './preview.ts';
+import { belongsToPreview } from '../service/preview.ts';
+import type { TaskSpec } from '../spec/service-spec.ts';
+import type { TaskTemplate } from '../spec/task-template.ts';
 import { MAX_PREVIEW_STOP_GRACE_MS } from './preview-allowlist.ts';
 
 const loweredSpecs = new WeakMap<TaskSpec, TaskSpec>();

@@ -1,9 +1,9 @@
 import type { Static } from 'typebox';
-import { configSpecSchema } from '../config/config.ts';
 import { bool, list, map, pointer, string, stringEnum, struct, uint32 } from '../json/schema.ts';
-import { networkCreateSchema } from '../network/network.ts';
 import { conflictResolutions } from '../project/directories.ts';
-import { portConfigSchema, serviceSpecSchema } from '../service/service-spec.ts';
+import { configSpecSchema } from '../secret/config.ts';
+import { networkCreateSchema } from '../spec/network.ts';
+import { portConfigSchema, serviceSpecSchema } from '../spec/service-spec.ts';
 import { checkoutRecordSchema } from './checkout.ts';
 import { dependencyConditions } from './revision.ts';
 import { revisionSourceSchema } from './source.ts';

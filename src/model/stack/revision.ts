@@ -1,10 +1,10 @@
 import type { Author } from '../access/grant.ts';
 import type { Kind } from '../kind.ts';
 import type { InternalMeta, Meta } from '../meta.ts';
-import type { NetworkSpec } from '../network/network.ts';
 import type { PayloadKind } from '../secret/payload.ts';
-import type { ImagePin, PullCredentials } from '../service/image.ts';
-import type { ServiceSpec } from '../service/service-spec.ts';
+import type { ImagePin, PullCredentials } from '../spec/image.ts';
+import type { NetworkSpec } from '../spec/network.ts';
+import type { ServiceSpec } from '../spec/service-spec.ts';
 import type { CheckoutRecord } from './checkout.ts';
 import { stackId } from './stack.ts';
 

@@ -1,16 +1,17 @@
 import type { Instant } from '../../base/index.ts';
+import type { Remedy } from '../../commands/index.ts';
+import { parentStackOf } from '../access/preview-name.ts';
 import { LEVEL_0_7 } from '../cluster/feature-level.ts';
-import type { Remedy } from '../commands/remedy.ts';
 import type { NodeId, ServiceId, TaskId } from '../ids.ts';
 import type { HttpRoute } from '../ingress/routes.ts';
 import { changedAttribute, type Kind } from '../kind.ts';
-import type { InternalMeta, Meta, Timestamp } from '../meta.ts';
+import type { InternalMeta, Meta } from '../meta.ts';
+import type { ReleaseBaseline, ReleaseVerdict } from '../release/release-checks.ts';
+import type { DataRollback, DataUpgrade, PreReleaseSnapshot, ReleaseSnapshot } from '../release/release-data.ts';
+import type { PreviewSettings, PreviewState } from '../service/preview.ts';
+import type { Timestamp } from '../timestamp.ts';
 import type { JobResult } from './job-result.ts';
 import type { OperationSpec, VolumeSteps } from './operation.ts';
-import type { PreviewSettings, PreviewState } from './preview.ts';
-import { parentStackOf } from './preview-name.ts';
-import type { ReleaseBaseline, ReleaseVerdict } from './release-checks.ts';
-import type { DataRollback, DataUpgrade, PreReleaseSnapshot, ReleaseSnapshot } from './release-data.ts';
 import type { RevisionSource } from './source.ts';
 
 /** The number of revisions that a stack keeps. */

@@ -1,11 +1,12 @@
 /** What the cluster keeps of a removed stack or volume, beside the data on its nodes. See docs/design/copies.md. */
 
 import type { Instant } from '../../base/index.ts';
-import type { Config } from '../config/config.ts';
 import type { NodeId } from '../ids.ts';
 import { distinctKeys, type Kind } from '../kind.ts';
-import type { InternalMeta, Meta, Timestamp } from '../meta.ts';
+import type { InternalMeta, Meta } from '../meta.ts';
+import type { Config } from '../secret/config.ts';
 import type { Secret } from '../secret/secret.ts';
+import type { Timestamp } from '../timestamp.ts';
 import type { RemovedRecord } from '../volume/removed-record.ts';
 import type { VolumeRecord } from '../volume/volume-record.ts';
 import type { JobResult } from './job-result.ts';

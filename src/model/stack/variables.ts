@@ -1,6 +1,7 @@
 import type { Author } from '../access/grant.ts';
 import type { Kind } from '../kind.ts';
-import type { InternalMeta, Meta, Timestamp } from '../meta.ts';
+import type { InternalMeta, Meta } from '../meta.ts';
+import type { Timestamp } from '../timestamp.ts';
 
 /** The limit for all variables of a stack with their metadata. Each change writes them as one entry of the Raft log. */
 export const MAX_VARIABLES_BYTES = 512 * 1024;

@@ -1,7 +1,7 @@
 import type { Instant } from '../../base/index.ts';
 import { containerLabelValue } from '../labels/container.ts';
 import type { ProbeTarget } from '../labels/probe-labels.ts';
-import type { ContainerSpec } from '../service/container-spec.ts';
+import type { ContainerSpec } from '../spec/container-spec.ts';
 import { isTerminal } from './states.ts';
 import { observedAt, type ProbeKind, type ProbeStatus, type Task, type TaskInternal, type TaskStatus } from './task.ts';
 

@@ -1,9 +1,10 @@
 import type { Instant } from '../../base/index.ts';
 import type { ContainerId, NetworkId, NodeId, ServiceId, TaskId } from '../ids.ts';
 import type { CheckedPort } from '../ingress/serving.ts';
-import type { InternalMeta, Meta, Timestamp } from '../meta.ts';
-import type { NetworkAttachment } from '../network/network.ts';
-import type { GenericResource, PortConfig } from '../service/service-spec.ts';
+import type { InternalMeta, Meta } from '../meta.ts';
+import type { NetworkAttachment } from '../spec/network.ts';
+import type { GenericResource, PortConfig } from '../spec/service-spec.ts';
+import type { Timestamp } from '../timestamp.ts';
 import { parseInstant } from '../timestamp.ts';
 import type { ExpectedVolume } from '../volume/volume-record.ts';
 import type { UserNamespaceCaveat } from './caveats.ts';

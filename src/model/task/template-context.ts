@@ -1,8 +1,8 @@
-import type { TemplateContext } from '../go-template/expand.ts';
+import type { TemplateContext } from '../../go-template/index.ts';
 import type { NodeId } from '../ids.ts';
 import { taskDisplayName } from '../names.ts';
 import type { NodeDescription } from '../node/node.ts';
-import type { TaskTemplate } from '../task-template/task-template.ts';
+import type { TaskTemplate } from '../spec/task-template.ts';
 import type { Task } from './task.ts';
 
 /**

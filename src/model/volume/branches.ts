@@ -3,7 +3,7 @@
  * that the previous branch had after the state from which the new one starts. The snapshots of those writes stay, so the
  * newest snapshot before a time need not be one from which the data of that time descends. See docs/design/copies.md.
  */
-import type { Timestamp } from '../meta.ts';
+import type { Timestamp } from '../timestamp.ts';
 
 /** A record keeps this many branches. A time cannot select a state from before the oldest one that is left. */
 const MAX_BRANCHES = 32;

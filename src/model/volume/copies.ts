@@ -1,7 +1,7 @@
 /** What the nodes have of a volume record, apart from its current data. See docs/design/copies.md. */
 import { compareText } from '../../base/index.ts';
 import type { NodeId } from '../ids.ts';
-import type { Timestamp } from '../meta.ts';
+import type { Timestamp } from '../timestamp.ts';
 import type { StandbyAssignment } from './standby.ts';
 
 /**

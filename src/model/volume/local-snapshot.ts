@@ -1,5 +1,5 @@
 /** The snapshots that a node keeps in its volume pool. Raft stores none of them. See docs/design/snapshots.md. */
-import type { VolumeReference } from './volume-reference.ts';
+import type { VolumeReference } from '../spec/volume-reference.ts';
 
 /** The first letter is not a hexadecimal digit, so no prefix can also match a snapshot in the backup repository. */
 export const LOCAL_SNAPSHOT_PREFIX = 's';

@@ -1,4 +1,4 @@
-import type { Timestamp } from '../meta.ts';
+import type { Timestamp } from '../timestamp.ts';
 import type { Branch } from './branches.ts';
 import { type CopyEvent, copiesAfter, type VolumeCopy } from './copies.ts';
 import type { VolumeRecord } from './volume-record.ts';

@@ -1,6 +1,6 @@
 /** The hostnames under which replicas have written to a volume. See docs/design/volumes.md. */
 
-import { COMMAND } from '../commands/names.ts';
+import { COMMAND } from '../../commands/index.ts';
 
 /** The hostname of one replica. It stays with the data after the replica's service is gone. */
 export interface ReplicaHostname {

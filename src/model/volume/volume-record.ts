@@ -2,8 +2,7 @@
 // A namespace import lets the bundler drop the unused builders, which the exported `Type` object would retain.
 import * as Type from 'typebox';
 import { type Instant, unreachable } from '../../base/index.ts';
-import { COMMAND } from '../commands/names.ts';
-import { commandOf, quoteCommand } from '../commands/render.ts';
+import { COMMAND, commandOf, quoteCommand } from '../../commands/index.ts';
 import type { NodeId, ServiceId } from '../ids.ts';
 import { distinctKeys, type Kind } from '../kind.ts';
 import type { InternalMeta, Meta } from '../meta.ts';

@@ -1,4 +1,5 @@
 import { RucheError } from '../../../base/index.ts';
+import type { TemplateContext } from '../../../go-template/index.ts';
 import {
   countsAsWritable,
   dataNameOf,
@@ -15,7 +16,6 @@ import {
   type ServiceSpec,
   STACK_LABEL,
   type Task,
-  type TemplateContext,
   taskTemplateContext,
   VOLUME_NAME,
   type VolumeOrigin,

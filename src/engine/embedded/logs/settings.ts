@@ -1,7 +1,7 @@
 import { assert, plainMessageOf } from '../../../base/index.ts';
+import { expandFields } from '../../../go-template/index.ts';
 import { PatternMatcher, type PatternTest } from '../../../model/filters/index.ts';
 import {
-  expandFields,
   isShippingLogDriver,
   LOG_DRIVERS,
   type LogDriver,

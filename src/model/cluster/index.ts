@@ -1,0 +1,3 @@
+export * from './cluster.ts';
+export * from './feature-level.ts';
+export * from './heap.ts';

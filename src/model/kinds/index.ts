@@ -1,0 +1,4 @@
+export * from './cluster.ts';
+export * from './kinds.ts';
+export * from './service.ts';
+export * from './task-template.ts';

@@ -1,0 +1,3 @@
+export * from './release-checks.ts';
+export * from './release-data.ts';
+export * from './responses.ts';

@@ -1,0 +1,2 @@
+export * from './copy-choice.ts';
+export * from './volume-operation.ts';
