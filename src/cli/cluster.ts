@@ -38,7 +38,6 @@ import { printProtection } from './protection.ts';
 import { type ClusterRestoreFlags, readRestoreRequest, restoreCluster } from './recovery/cluster.ts';
 import { NodeReplacement, type ReplaceFlags } from './recovery/node.ts';
 import { openLab, overSsh } from './recovery/targets.ts';
-import { printRefusedStacks } from './refused-stacks.ts';
 import { usageError } from './volume/errors.ts';
 import { moveReplica } from './volume/move.ts';
 import { confirmSnapshotLoss } from './volume/node-snapshots.ts';
@@ -141,7 +140,6 @@ export function registerCluster(
       const packages = await openPackages(flags);
       const daemon = await resolveDaemon(flags);
       await requireUpgradePath(daemon, packages.version);
-      await printRefusedStacks(daemon);
       await withSession((session) => upgradeCluster(session, daemon, names, packages));
       await recordSshHosts(daemon);
     });

@@ -1,8 +1,7 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
-import { describe, expect, onTestFinished, test, vi } from 'vitest';
-import { printRefusedStacks } from '../../../src/cli/refused-stacks.ts';
+import { describe, expect, onTestFinished, test } from 'vitest';
 import { version } from '../../../src/cli/version.ts';
 import type { ClusterVolumes } from '../../../src/contract/index.ts';
 import { labHostAddress } from '../../../src/lab/index.ts';
@@ -43,17 +42,6 @@ volumes:
 `;
 const OVERRIDE_FILE = `services: {admin: {ports: ["${OVERRIDE_PORT}:3000"]}}`;
 
-/** Returns what `ruche cluster upgrade` prints before it connects to the servers. */
-async function listRefusedStacks(socket: string): Promise<string> {
-  const write = vi.spyOn(process.stdout, 'write').mockReturnValue(true);
-  try {
-    await printRefusedStacks(socket);
-    return write.mock.calls.map(([text]) => text).join('');
-  } finally {
-    write.mockRestore();
-  }
-}
-
 describe('a stack of version 0.6.0 with the leftovers of a laptop', { ...withRelease('0.6.0'), ...LONG }, () => {
   test('keeps its ports in an upgrade, a rollback, a restore and a failover', requiresBtrfs, async () => {
     const directory = await mkdtemp(join(tmpdir(), 'ruche-e2e-upgrade-'));
@@ -91,8 +79,6 @@ describe('a stack of version 0.6.0 with the leftovers of a laptop', { ...withRel
     await ruche('exec -n shop_db sh -c', ['echo saved > /data/row']);
     const snapshot = await inProject(oldRelease, 'volume snapshot create --quiet shop_db');
 
-    const listed = await listRefusedStacks(swarm.socketOf(gateway));
-    for (const port of [DATABASE_PORT, ADMIN_PORT, OVERRIDE_PORT]) expect(listed).toContain(`0.0.0.0:${port}:`);
     const tasks = await runningTaskIds(swarm);
     for (const host of swarm.hosts) await install(newRelease, host);
     await expect.poll(featureLevel, POLL).toBe(LEVEL_0_7);
