@@ -6,7 +6,7 @@ import { basename, dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { constants, zstdCompress } from 'node:zlib';
 import { type BuildOptions, build, type OutputFile, type Plugin } from 'esbuild';
-import { RECIPES, readRecipe } from '../src/cli/recipe/recipes.ts';
+import { RECIPES, readRecipe } from '../src/cli/applications/recipe/recipes.ts';
 import { type BundledHelpers, HELPER_ENTRIES, readScript, SCRIPT_NAMES } from '../src/os/index.ts';
 import { bundleDashboard } from './bundle-dashboard.ts';
 import { namedExports } from './bundle-exports.ts';

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { Command, Option } from 'commander';
 import type { Plugin } from 'esbuild';
-import { version as sourceVersion } from '../src/cli/version.ts';
+import { version as sourceVersion } from '../src/cli/shared/version.ts';
 import { buildDeb, buildTarball, componentsOf } from './package/archives.ts';
 import { buildClientArchive, buildNpmClient, bundleClient } from './package/client.ts';
 import {

@@ -1,7 +1,7 @@
 // Builds the contents of the repository's npm package. npm runs this for `npm pack`, and twice in an installation from Git.
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { build } from 'esbuild';
-import { version } from '../src/cli/version.ts';
+import { version } from '../src/cli/shared/version.ts';
 import { sourceFingerprint } from './source-fingerprint.ts';
 
 const DIRECTORY = 'dist/npm';

@@ -2,7 +2,7 @@
 import { existsSync } from 'node:fs';
 import { cp, mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { version } from '../src/cli/version.ts';
+import { version } from '../src/cli/shared/version.ts';
 import { succeed } from '../test/support/command.ts';
 import { Daemon } from '../test/support/daemon.ts';
 import { NetworkNamespace } from '../test/support/network-namespace.ts';

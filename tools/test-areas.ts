@@ -12,7 +12,13 @@ export interface Area {
 
 export const AREAS: readonly Area[] = [
   {
-    folders: ['src/compose/', 'src/control/stacks/', 'src/cli/stack/', 'src/cli/build/', 'src/cli/directories/'],
+    folders: [
+      'src/compose/',
+      'src/control/stacks/',
+      'src/cli/everyday/stack/',
+      'src/cli/everyday/deploy/',
+      'src/cli/shared/follow/',
+    ],
     tests: [
       'services/deploy',
       'services/previews',
@@ -25,7 +31,7 @@ export const AREAS: readonly Area[] = [
     ],
   },
   {
-    folders: ['src/agent/', 'src/control/services/', 'src/control/placement/', 'src/cli/service/'],
+    folders: ['src/agent/', 'src/control/services/', 'src/control/placement/', 'src/cli/everyday/service/'],
     tests: ['services/', 'chaos/random-swarm', 'sim-one-manager', 'sim-automation', 'test/sim/regressions'],
   },
   {
@@ -41,7 +47,13 @@ export const AREAS: readonly Area[] = [
     ],
   },
   {
-    folders: ['src/volumes/', 'src/control/volumes/', 'src/control/data/', 'src/cli/volume/'],
+    folders: [
+      'src/volumes/',
+      'src/control/volumes/',
+      'src/control/data/',
+      'src/cli/backups/',
+      'src/cli/shared/volumes/',
+    ],
     tests: [
       'daemon/release-data',
       'daemon/stored-formats',
@@ -70,7 +82,7 @@ export const AREAS: readonly Area[] = [
     ],
   },
   {
-    folders: ['src/node/backup/', 'src/cli/recovery/'],
+    folders: ['src/node/backup/', 'src/cli/setup/recovery/'],
     tests: ['cluster/backup', 'cluster/recovery', 'install/disaster', 'install/node-replacement', 'test/sim/recovery'],
   },
   { folders: ['src/ingress/', 'src/control/network/ingress/'], tests: ['ingress/'] },
@@ -138,7 +150,7 @@ export const AREAS: readonly Area[] = [
   { folders: ['src/provision/', 'packaging/'], tests: ['install/'] },
   { folders: ['src/migrate/'], tests: ['cluster/migrate'] },
   { folders: ['src/lab/', 'examples/', 'tools/demo/'], tests: ['cluster/lab', 'demos/'] },
-  { folders: ['recipes/', 'src/cli/recipe/'], tests: ['recipes/', 'install/node-replacement'] },
+  { folders: ['recipes/', 'src/cli/applications/recipe/'], tests: ['recipes/', 'install/node-replacement'] },
   { folders: ['web/', 'src/api/dashboard/'], tests: ['dashboard/'] },
   { folders: ['test/sim/'], tests: ['sim-'] },
 ];

@@ -1,12 +1,12 @@
 /** The commands that work on the state, the kernel or the daemon of this machine. The client package does not have them. */
 import type { Command } from 'commander';
-import { restoreOffline } from './backup.ts';
-import { registerDialStdio } from './connection.ts';
-import { registerDaemon } from './daemon.ts';
-import { registerDoctor, registerNetworkDoctor } from './doctor.ts';
-import { cliError } from './errors.ts';
-import { registerLab } from './lab.ts';
-import { registerMigrate } from './migrate.ts';
+import { restoreOffline } from './backups/backup.ts';
+import { registerMigrate } from './backups/migrate.ts';
+import { registerDoctor, registerNetworkDoctor } from './monitoring/doctor.ts';
+import { registerLab } from './other/lab.ts';
+import { registerDaemon } from './setup/daemon.ts';
+import { registerDialStdio } from './shared/connection.ts';
+import { cliError } from './shared/errors.ts';
 
 export const nodeCommands = {
   registerDaemon,

@@ -2,7 +2,7 @@ import type { Command } from 'commander';
 import { expect, test } from 'vitest';
 import { dockerAddress, formatAddress } from '../client/index.ts';
 import { createClientProgram, createProgram } from './program.ts';
-import { windowsProjectPath } from './project-files.ts';
+import { windowsProjectPath } from './shared/project/files.ts';
 
 test('the client package has every command, or says where to run it', async () => {
   const namesOf = ({ commands }: Command) => commands.map((command) => command.name());

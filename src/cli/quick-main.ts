@@ -1,13 +1,13 @@
 // The bundle runs this smaller program for the commands that `QUICK_COMMANDS` in tools/bundle.ts lists.
 
-import { registerDialStdio } from './connection.ts';
-import { registerExec } from './exec.ts';
-import { registerExplain } from './explain.ts';
-import { addExamples } from './help/examples.ts';
-import { handleOutputErrors } from './output.ts';
-import { acceptShortNames } from './project.ts';
+import { registerExplain } from './everyday/explain.ts';
+import { registerStatus } from './everyday/status.ts';
+import { registerExec } from './everyday/tasks/exec.ts';
+import { addExamples } from './other/help/examples.ts';
 import { createRoot, runProgram } from './root.ts';
-import { registerStatus } from './status.ts';
+import { registerDialStdio } from './shared/connection.ts';
+import { handleOutputErrors } from './shared/output.ts';
+import { acceptShortNames } from './shared/project/project.ts';
 
 const program = createRoot();
 for (const register of [registerDialStdio, registerExec, registerExplain, registerStatus]) register(program);

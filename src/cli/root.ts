@@ -1,11 +1,10 @@
 import { delimiter, isAbsolute } from 'node:path';
 import { Command, InvalidArgumentError } from 'commander';
-import { hintFor } from './help/hints.ts';
-import { printableLines, writeError } from './output.ts';
-import { messageWithSuggestion, serviceArguments } from './service-names.ts';
-import { checkFileOptions, withoutSynonyms } from './spellings.ts';
-import { hintForClone } from './stack/name-hint.ts';
-import { version } from './version.ts';
+import { hintFor } from './other/help/hints.ts';
+import { exitWithError } from './shared/exit-with-error.ts';
+import { printableLines } from './shared/output.ts';
+import { checkFileOptions, withoutSynonyms } from './shared/spellings.ts';
+import { version } from './shared/version.ts';
 
 /** Returns the `ruche` command without subcommands. */
 export function createRoot(): Command {
@@ -60,15 +59,4 @@ export function removeRelativeSearchPaths(env: NodeJS.ProcessEnv): void {
   const directories = (env.PATH ?? '').split(delimiter).filter((directory) => isAbsolute(directory));
   if (directories.length > 0) env.PATH = directories.join(delimiter);
   else delete env.PATH;
-}
-
-/** Prints the error of a command, and ends this process with `status`. */
-export async function exitWithError(error: unknown, command: Command, status: number): Promise<void> {
-  process.exitCode = status;
-  const message = await messageWithSuggestion(error, serviceArguments(command), command.opts());
-  // The original error matters more than a failure of this lookup.
-  const hint = await hintForClone(command).catch(() => undefined);
-  const text = hint === undefined ? message : `${message}\n${hint}`;
-  // Exit explicitly, because handles left open by a failed start would keep the process alive.
-  writeError(`ruche: ${printableLines(text)}\n`, () => process.exit());
 }

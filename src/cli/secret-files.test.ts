@@ -7,8 +7,8 @@ import { json } from 'node:stream/consumers';
 import { Command } from 'commander';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { DEFAULT_RETENTION } from '../model/index.ts';
-import { registerRegistry } from './registry.ts';
-import { registerRepository } from './volume/repository.ts';
+import { registerRegistry } from './applications/registry.ts';
+import { registerRepository } from './backups/volume/repository.ts';
 
 /** Serves a socket that records the bodies of requests and responds to each with `result`. */
 async function setUp(result: object) {

@@ -1,6 +1,6 @@
 import { readFile } from 'node:fs/promises';
 import type { Plugin } from 'esbuild';
-import { version } from '../../src/cli/version.ts';
+import { version } from '../../src/cli/shared/version.ts';
 import { featureLevels, releaseOfLevel } from '../../src/model/index.ts';
 import { bundle } from '../../tools/bundle.ts';
 

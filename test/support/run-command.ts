@@ -1,7 +1,7 @@
 import { Command } from 'commander';
 import { vi } from 'vitest';
-import { registerDeploy } from '../../src/cli/deploy.ts';
-import { registerEnv } from '../../src/cli/env.ts';
+import { registerEnv } from '../../src/cli/applications/env/command.ts';
+import { registerDeploy } from '../../src/cli/everyday/deploy/command.ts';
 
 /** Runs `ruche deploy` or `ruche env` in this process, and returns what it has printed. */
 export async function runCommand(...words: string[]) {

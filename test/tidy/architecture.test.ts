@@ -38,6 +38,15 @@ function foldersIn(path: string): string[] {
   return entries.filter((entry) => entry.isDirectory()).map(({ name }) => name);
 }
 
+test('the architecture page lists every folder of cli with its subfolders', () => {
+  const section = page.split('\n## ').find((text) => text.startsWith('The folders of `cli`')) ?? '';
+  for (const folder of foldersIn('src/cli')) {
+    const row = section.split('\n').find((line) => line.startsWith(`| \`${folder}/\` |`)) ?? expect.unreachable(folder);
+    const listed = row.match(/(?<=`)[\w-]+(?=`)/g) ?? [];
+    expect(listed.toSorted(), folder).toEqual(foldersIn(`src/cli/${folder}`).sort());
+  }
+});
+
 test('the architecture page lists every area of control with its folders', () => {
   const areas = foldersIn('src/control');
   expect([...documentedAreas().keys()].sort()).toEqual(areas.toSorted());

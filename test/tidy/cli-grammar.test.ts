@@ -3,7 +3,7 @@ import { globSync, readFileSync } from 'node:fs';
 import type { Command } from 'commander';
 import { expect, test } from 'vitest';
 import { createProgram } from '../../src/cli/program.ts';
-import { withoutSynonyms } from '../../src/cli/spellings.ts';
+import { withoutSynonyms } from '../../src/cli/shared/spellings.ts';
 
 const program = createProgram();
 const commands = new Map(descendantsOf(program));

@@ -1,9 +1,9 @@
 import { Command, type Option } from 'commander';
 import { expect, test } from 'vitest';
-import { withConnection } from '../../src/cli/connection.ts';
-import { examples } from '../../src/cli/help/examples.ts';
-import { overview } from '../../src/cli/help/overview.ts';
+import { examples } from '../../src/cli/other/help/examples.ts';
+import { overview } from '../../src/cli/other/help/overview.ts';
 import { createProgram } from '../../src/cli/program.ts';
+import { withConnection } from '../../src/cli/shared/connection.ts';
 
 const INTRODUCTION = `# The \`ruche\` command
 

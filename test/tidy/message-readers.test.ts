@@ -19,7 +19,7 @@ const readsMessage = (code: string) => READS.some((pattern) => pattern.test(code
 const FOREIGN_TEXT = [
   'api/docker/proxy/networks.ts',
   // A Docker Engine reports the failure of a build only as text.
-  'cli/build/errors.ts',
+  'cli/everyday/deploy/build/errors.ts',
   // Node.js gives a leaked file the same code as many unrelated errors.
   'daemon/process.ts',
   'engine/',

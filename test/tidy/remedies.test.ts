@@ -87,7 +87,7 @@ test('every command that a text can mention exists', () => {
 });
 
 const RENDERER = 'src/commands/';
-const HELP = 'src/cli/help/';
+const HELP = 'src/cli/other/help/';
 
 /** A "docker context" is also a thing, so only its subcommands count. */
 const DOCKER_COMMANDS =

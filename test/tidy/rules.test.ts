@@ -97,9 +97,12 @@ describe('packages', () => {
     expect(direct).toEqual([]);
   });
 
-  test.each(['api', 'control', 'model', 'node'])('the folders of %s have no import cycles, at any depth', (name) => {
-    expect(folderCycles(production.filter(({ packageName }) => packageName === name))).toEqual([]);
-  });
+  test.each(['api', 'cli', 'control', 'model', 'node'])(
+    'the folders of %s have no import cycles, at any depth',
+    (name) => {
+      expect(folderCycles(production.filter(({ packageName }) => packageName === name))).toEqual([]);
+    },
+  );
 
   test('folders are reported if they import each other through different files', () => {
     const files = [

@@ -5,7 +5,7 @@ import { copyFile, mkdir, mkdtemp, readFile, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
-import { version } from '../../src/cli/version.ts';
+import { version } from '../../src/cli/shared/version.ts';
 import { run, succeed } from '../support/command.ts';
 import { buildPackages } from '../support/machines/machines.ts';
 import { armProgram } from '../support/programs-32-bit.ts';

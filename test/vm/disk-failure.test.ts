@@ -5,7 +5,7 @@ import { mkdtemp, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
-import { version } from '../../src/cli/version.ts';
+import { version } from '../../src/cli/shared/version.ts';
 import type { ClusterVolumes, VolumeOperationInfo } from '../../src/contract/index.ts';
 import { labHostAddress } from '../../src/lab/plan/names.ts';
 import { commandsOn } from '../support/backups.ts';

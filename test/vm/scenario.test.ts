@@ -4,7 +4,7 @@ import { mkdtemp, readFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
-import { version } from '../../src/cli/version.ts';
+import { version } from '../../src/cli/shared/version.ts';
 import type { VolumeRecordInfo } from '../../src/contract/index.ts';
 import { commandsOn } from '../support/backups.ts';
 import { importBusybox } from '../support/busybox.ts';

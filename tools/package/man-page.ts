@@ -1,5 +1,5 @@
 import type { Command } from 'commander';
-import { examples } from '../../src/cli/help/examples.ts';
+import { examples } from '../../src/cli/other/help/examples.ts';
 import { createProgram } from '../../src/cli/program.ts';
 
 /** Returns the roff source of ruche(1), which is generated from the command definitions. */

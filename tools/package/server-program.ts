@@ -1,5 +1,5 @@
 import type { Plugin } from 'esbuild';
-import { completionScripts } from '../../src/cli/completion.ts';
+import { completionScripts } from '../../src/cli/other/completion.ts';
 import { bundle } from '../bundle.ts';
 import type { ServerProgram } from './archives.ts';
 import { pinnedRuntime, readComponent, recordLibraries } from './components.ts';

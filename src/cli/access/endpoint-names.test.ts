@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import { json } from 'node:stream/consumers';
 import { beforeEach, expect, test, vi } from 'vitest';
 import { serveJson } from '../../../test/support/json-server.ts';
-import { resolveDaemon } from '../connection.ts';
 import { createProgram } from '../program.ts';
+import { resolveDaemon } from '../shared/connection.ts';
 import { describeRestoredNames, preferredUrl, recordSshHosts } from './endpoint-names.ts';
 
 /** It has one alias, and it reaches no machine. */

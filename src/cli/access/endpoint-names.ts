@@ -5,8 +5,8 @@ import { type DaemonAddress, fetchApi } from '../../client/index.ts';
 import { v1 } from '../../contract/index.ts';
 import { COMMAND, commandOf, type Node, nameOf, SSH_HOST_LABEL, SSH_LABEL, sshHostOf } from '../../model/index.ts';
 import { listNodes, sshHostName, updateNode } from '../../provision/index.ts';
-import { printNote } from '../output.ts';
-import { lacksAdminRole } from './privilege.ts';
+import { printNote } from '../shared/output.ts';
+import { lacksAdminRole } from '../shared/privilege.ts';
 
 /**
  * Lets clients fail over to new managers at the addresses that SSH uses, which differ from the advertised ones behind a NAT.

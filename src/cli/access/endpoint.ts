@@ -2,13 +2,13 @@ import { type Command, Option } from 'commander';
 import { fetchApi, fingerprintOf } from '../../client/index.ts';
 import { type EndpointInfo, type EndpointUpdate, v1 } from '../../contract/index.ts';
 import { COMMAND, DEFAULT_HTTPS_PORT, formatGrants } from '../../model/index.ts';
-import { resolveDaemon } from '../connection.ts';
-import { cliError } from '../errors.ts';
-import { readTextOrStdin } from '../input-files.ts';
-import { collect, parseSeconds } from '../options.ts';
-import { alignColumns, formatUtcTime, printResult, writeError } from '../output.ts';
-import { readSecret } from '../prompt.ts';
+import { resolveDaemon } from '../shared/connection.ts';
+import { readTextOrStdin } from '../shared/input-files.ts';
+import { collect, parseSeconds } from '../shared/options.ts';
+import { alignColumns, formatUtcTime, printResult, writeError } from '../shared/output.ts';
+import { readSecret } from '../shared/prompt.ts';
 import { preferredUrl } from './endpoint-names.ts';
+import { accessCliError } from './errors.ts';
 import {
   addGrants,
   apiCommand,
@@ -49,7 +49,7 @@ export function registerEndpoint(program: Command): void {
     )
     .action(async (flags: EnableFlags) => {
       const { port, name, cert, key, clusterCert } = flags;
-      if (!cert !== !key) throw cliError('endpoint-key-pair-incomplete');
+      if (!cert !== !key) throw accessCliError('endpoint-key-pair-incomplete');
       const settings = {
         Enabled: true,
         ...(port !== undefined && { Port: Number(port) }),
@@ -142,5 +142,5 @@ function show(flags: CommonFlags, info: EndpointInfo, loginHost?: string): void 
     ...alignColumns(rows),
     ...(Enabled ? ['\nUsers log in with:\n', `    ${COMMAND.login} ${url}${trust}`] : []),
   );
-  if (info.Error !== undefined) throw cliError('endpoint-not-served', { reason: info.Error });
+  if (info.Error !== undefined) throw accessCliError('endpoint-not-served', { reason: info.Error });
 }

@@ -5,10 +5,10 @@ import { fetchApi, fingerprintOf, LoginContext } from '../../client/index.ts';
 import { type LoginRequest, v1 } from '../../contract/index.ts';
 import { COMMAND, commandLine } from '../../model/index.ts';
 import { type Machine, waitUntilClear } from '../../provision/index.ts';
-import { cliError } from '../errors.ts';
-import { writeOutput } from '../output.ts';
-import { readSecret } from '../prompt.ts';
+import { writeOutput } from '../shared/output.ts';
+import { readSecret } from '../shared/prompt.ts';
 import { describeRestoredNames, recordSshHosts } from './endpoint-names.ts';
+import { accessCliError } from './errors.ts';
 import { saveLogin } from './login.ts';
 
 const ENDPOINT_TIMEOUT_MS = 15_000;
@@ -43,7 +43,7 @@ export async function prepareFirstLogin({ username, passwordFile, name }: FirstL
     const endpoint = await manager?.call(v1('GET /endpoint'));
     const ca = endpoint?.CACertificate;
     const isSameCluster = ca === undefined ? endpoint?.Enabled === true : fingerprintOf(ca) === fingerprintOf(knownCa);
-    if (!isSameCluster) throw cliError('context-of-other-cluster', { name });
+    if (!isSameCluster) throw accessCliError('context-of-other-cluster', { name });
   };
   const logIn = async (managers: readonly [Machine, ...Machine[]], { isRestored = false } = {}): Promise<void> => {
     const [manager] = managers;

@@ -1,8 +1,8 @@
 import { type Command, Option } from 'commander';
 import { formatGrants, type Grant, type Role, roles } from '../../model/index.ts';
-import { type ConnectionOptions, withConnection } from '../connection.ts';
-import { cliError } from '../errors.ts';
-import { collect } from '../options.ts';
+import { type ConnectionOptions, withConnection } from '../shared/connection.ts';
+import { collect } from '../shared/options.ts';
+import { accessCliError } from './errors.ts';
 
 export interface CommonFlags extends ConnectionOptions {
   readonly json?: true;
@@ -48,7 +48,7 @@ export function addGrants(grants: readonly Grant[], { role: Role, stack, preview
   const isReplaced = (held: Grant) =>
     added.some((other) => held.Stack === other.Stack && !complements(held, other) && !complements(other, held));
   const widened = grants.find((held) => held.PreviewsOnly && !previewsOnly && isReplaced(held));
-  if (widened !== undefined) throw cliError('grant-limited-to-previews', { stack: widened.Stack ?? '' });
+  if (widened !== undefined) throw accessCliError('grant-limited-to-previews', { stack: widened.Stack ?? '' });
   return [...grants.filter((held) => !isReplaced(held)), ...added];
 }
 
@@ -60,7 +60,7 @@ const haveSameScope = (a: Grant, b: Grant) => a.Stack === b.Stack && a.PreviewsO
 /** Removes the grants for some stacks, or all grants. Throws if there is nothing to remove, which suggests a typo. */
 export function removeGrants(grants: readonly Grant[], { stack }: Pick<GrantFlags, 'stack'>): Grant[] {
   if (grants.length === 0 || stack?.some((name) => !grants.some(({ Stack }) => Stack === name)))
-    throw cliError('grant-not-held', { grants: formatGrants(grants) });
+    throw accessCliError('grant-not-held', { grants: formatGrants(grants) });
   return stack === undefined ? [] : grants.filter(({ Stack = '' }) => !stack.includes(Stack));
 }
 

@@ -14,11 +14,11 @@ import {
 } from '../../client/index.ts';
 import { type LoginRequest, type SessionInfo, v1 } from '../../contract/index.ts';
 import { COMMAND, commandLine, commandOf, formatGrants } from '../../model/index.ts';
-import { DEFAULT_CONTEXT, isLoginSelected, resolveDaemon } from '../connection.ts';
-import { cliError } from '../errors.ts';
-import { readTextOrStdin } from '../input-files.ts';
-import { formatUtcTime, printable, printResult, writeError, writeOutput } from '../output.ts';
-import { prompt, readSecret } from '../prompt.ts';
+import { DEFAULT_CONTEXT, isLoginSelected, resolveDaemon } from '../shared/connection.ts';
+import { readTextOrStdin } from '../shared/input-files.ts';
+import { formatUtcTime, printable, printResult, writeError, writeOutput } from '../shared/output.ts';
+import { prompt, readSecret } from '../shared/prompt.ts';
+import { accessCliError } from './errors.ts';
 import { apiCommand, type CommonFlags } from './flags.ts';
 
 /** Identity providers accept only registered addresses, so the port is fixed. */
@@ -56,14 +56,14 @@ export function registerLogin(program: Command): void {
   });
   apiCommand(program, 'logout', 'Revoke the certificate of a docker context').action(async (flags: CommonFlags) => {
     const daemon = await resolveDaemon(flags);
-    if (typeof daemon !== 'string' && daemon.token !== undefined) throw cliError('logout-with-token');
+    if (typeof daemon !== 'string' && daemon.token !== undefined) throw accessCliError('logout-with-token');
     printResult(flags, await fetchApi(daemon, v1('DELETE /session')), 'You are logged out.');
   });
 }
 
 async function login(address: string, flags: LoginFlags): Promise<void> {
   const url = parseEndpoint(address);
-  if (url === undefined) throw cliError('login-address-invalid', { address });
+  if (url === undefined) throw accessCliError('login-address-invalid', { address });
   const context = new LoginContext(flags.name, url.href);
   const ca = await chooseCa(url, flags, context);
   await saveLogin(context, url, ca, await collectProof({ url, tls: { ca } }, flags));
@@ -98,17 +98,17 @@ async function chooseCa(
   if (caFile !== undefined) return readCaFile(caFile, ca);
   if (ca === undefined) {
     if (fingerprint === undefined) return undefined;
-    throw cliError('login-fingerprint-unusable');
+    throw accessCliError('login-fingerprint-unusable');
   }
   const actual = fingerprintOf(ca);
   const known = context.trustedCa();
   if (actual === (fingerprint ?? (known && fingerprintOf(known)))) return ca;
   const advice = `an administrator can print the correct one with: ${commandOf({ Kind: 'inspect-endpoint' })}`;
-  if (fingerprint !== undefined) throw cliError('login-fingerprint-differs', { advice });
-  if (known !== undefined) throw cliError('login-ca-changed', { context: context.name });
+  if (fingerprint !== undefined) throw accessCliError('login-fingerprint-differs', { advice });
+  if (known !== undefined) throw accessCliError('login-ca-changed', { context: context.name });
   writeError(`The endpoint has the fingerprint ${actual}; ${advice}\n`);
   if (/^y(es)?$/i.test(await prompt('Trust it? [y/N] ', '--fingerprint'))) return ca;
-  throw cliError('login-canceled');
+  throw accessCliError('login-canceled');
 }
 
 /** After a rotation, the old CA still verifies the endpoint for a while. A new login must not go on trusting it. */
@@ -117,7 +117,7 @@ async function readCaFile(file: string, currentCa: string | undefined): Promise<
   if (currentCa === undefined) return content;
   const encoded = new X509Certificate(currentCa).raw.toString('base64');
   if (content.replace(/\s/g, '').includes(encoded)) return content;
-  throw cliError('login-ca-file-outdated', { file });
+  throw accessCliError('login-ca-file-outdated', { file });
 }
 
 async function collectProof(
@@ -127,7 +127,9 @@ async function collectProof(
   const { Sso } = await fetchApi(daemon, v1('GET /login')).catch((error: Error) => {
     const { code = '' } = (error.cause ?? {}) as NodeJS.ErrnoException;
     if (!/CERT|SIGNATURE/.test(code)) throw error;
-    throw cliError(code.includes('ALTNAME') ? 'login-name-unverified' : 'login-ca-unverified', { cause: error.cause });
+    throw accessCliError(code.includes('ALTNAME') ? 'login-name-unverified' : 'login-ca-unverified', {
+      cause: error.cause,
+    });
   });
   if (tokenFile !== undefined) return { Token: await readSecret(tokenFile) };
   if (Sso && username === undefined && passwordFile === undefined) return signOn(daemon);
@@ -157,7 +159,7 @@ async function signOn(daemon: DaemonAddress): Promise<LoginRequest> {
     response.end('You can close this page and return to the terminal.\n', () => resolve(url.href));
   });
   await once(server.listen(Number(CALLBACK.port), CALLBACK.hostname), 'listening');
-  const timer = setTimeout(() => reject(cliError('login-browser-timeout')), SSO_TIMEOUT_MS);
+  const timer = setTimeout(() => reject(accessCliError('login-browser-timeout')), SSO_TIMEOUT_MS);
   writeError(`To log in, open this address in a browser on this machine:\n\n    ${printable(start.URL)}\n\n`);
   try {
     return { Sso: { CallbackURL: await promise, State, CodeVerifier } };

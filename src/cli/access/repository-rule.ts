@@ -3,7 +3,7 @@
 import { messageOf } from '../../base/index.ts';
 import { GITHUB_ISSUER, type TrustRule } from '../../model/index.ts';
 import { fetchThroughProxy } from '../../os/index.ts';
-import { cliError } from '../errors.ts';
+import { accessCliError } from './errors.ts';
 
 const LOOKUP_TIMEOUT_MS = 15_000;
 
@@ -53,7 +53,7 @@ const gitlab: CiSystem = {
   repositoryUrl: (issuer, path) => `${issuer}/api/v4/projects/${encodeURIComponent(path)}`,
 };
 
-const invalidRule = (reason: string) => cliError('trust-rule-invalid', { reason });
+const invalidRule = (reason: string) => accessCliError('trust-rule-invalid', { reason });
 
 /**
  * Returns the issuer and the claims that the options describe. With `--github` or `--gitlab`, the rule admits the pushes
@@ -86,7 +86,7 @@ export async function ruleOf(flags: RuleFlags): Promise<Pick<TrustRule, 'Issuer'
 
 function parseClaim(text: string): { Name: string; Value: string } {
   const [Name, Value] = text.split(/=(.*)/s);
-  if (!Name || !Value) throw cliError('trust-claim-invalid', { text });
+  if (!Name || !Value) throw accessCliError('trust-claim-invalid', { text });
   return { Name, Value };
 }
 
@@ -98,7 +98,7 @@ function selectJobs({ claims, pullRequestEvent }: CiSystem, { branch, previewsOn
 }
 
 async function lookUpRepository(system: CiSystem, issuer: string, path: string): Promise<{ id: number; path: string }> {
-  const unknown = (reason: string) => cliError('trust-repository-unknown', { path, reason });
+  const unknown = (reason: string) => accessCliError('trust-repository-unknown', { path, reason });
   const url = system.repositoryUrl(issuer, path);
   if (url === undefined) throw unknown('the issuer is not that of github.com');
   const token = url.startsWith('https://') ? process.env[system.tokenVariable] : undefined;

@@ -2,10 +2,10 @@ import { type Command, Option } from 'commander';
 import { type DaemonAddress, fetchApi, fingerprintOf } from '../../client/index.ts';
 import { type EndpointInfo, type UserInfo, v1 } from '../../contract/index.ts';
 import { formatGrants, quoteCommand, trustWarnings } from '../../model/index.ts';
-import { resolveDaemon } from '../connection.ts';
-import { cliError } from '../errors.ts';
-import { collect, type ListFlags, parseSeconds, parseWholeNumber, quietOption } from '../options.ts';
-import { alignColumns, printable, printPlain, printResult, writeError } from '../output.ts';
+import { resolveDaemon } from '../shared/connection.ts';
+import { collect, type ListFlags, parseSeconds, parseWholeNumber, quietOption } from '../shared/options.ts';
+import { alignColumns, printable, printPlain, printResult, writeError } from '../shared/output.ts';
+import { accessCliError } from './errors.ts';
 import {
   addGrants,
   apiCommand,
@@ -88,7 +88,7 @@ function formatClaims({ Claims }: RuleUser['Trust']): string {
 
 async function findRule(daemon: DaemonAddress, name: string): Promise<RuleUser> {
   const user = await fetchApi(daemon, v1('GET /users/{id}', { id: name }));
-  if (!hasRule(user)) throw cliError('trust-rule-missing', { name });
+  if (!hasRule(user)) throw accessCliError('trust-rule-missing', { name });
   return user;
 }
 

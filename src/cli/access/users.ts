@@ -2,11 +2,11 @@ import { type Command, Option } from 'commander';
 import { fetchApi } from '../../client/index.ts';
 import { type Encodable, type RequestOf, type UserInfo, v1 } from '../../contract/index.ts';
 import { formatGrants, formatScope, trustWarnings } from '../../model/index.ts';
-import { resolveDaemon } from '../connection.ts';
-import { cliError } from '../errors.ts';
-import { collect, type ListFlags, parseSeconds, quietOption } from '../options.ts';
-import { alignColumns, formatUtcTime, printable, printPlain, printResult, writeError } from '../output.ts';
-import { prompt, readNewPassword } from '../prompt.ts';
+import { resolveDaemon } from '../shared/connection.ts';
+import { collect, type ListFlags, parseSeconds, quietOption } from '../shared/options.ts';
+import { alignColumns, formatUtcTime, printable, printPlain, printResult, writeError } from '../shared/output.ts';
+import { prompt, readNewPassword } from '../shared/prompt.ts';
+import { accessCliError } from './errors.ts';
 import {
   addGrants,
   apiCommand,
@@ -103,7 +103,7 @@ export function registerToken(program: Command): void {
 
 async function createToken(Name: string, flags: TokenFlags): Promise<void> {
   const { stack: [Stack, ...otherStacks] = [], readOnly: ReadOnly, allow: Allow } = flags;
-  if (otherStacks.length > 0) throw cliError('token-stack-repeated');
+  if (otherStacks.length > 0) throw accessCliError('token-stack-repeated');
   // An empty stack name, as from an unset variable, must reach the daemon's validation.
   const isNarrowed = Stack !== undefined || ReadOnly !== undefined || Allow !== undefined;
   const Scope = isNarrowed ? { Stack, ReadOnly, Allow } : undefined;

@@ -1,4 +1,4 @@
-/** Reads the files of a project directory from their image and their secrets. `cli/directories/pack.ts` writes that image. */
+/** Reads the files of a project directory from their image and their secrets. `cli/everyday/deploy/directories/pack.ts` writes that image. */
 import { hash } from 'node:crypto';
 import { Readable } from 'node:stream';
 import { buffer, json } from 'node:stream/consumers';

@@ -8,7 +8,7 @@ import { text } from 'node:stream/consumers';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { TLSSocket } from 'node:tls';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { version } from '../../../src/cli/version.ts';
+import { version } from '../../../src/cli/shared/version.ts';
 import { labHostAddress } from '../../../src/lab/index.ts';
 import { LEVEL_0_7 } from '../../../src/model/index.ts';
 import { commandsOn, requiresRestic } from '../../support/backups.ts';

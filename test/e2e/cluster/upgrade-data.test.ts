@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { version } from '../../../src/cli/version.ts';
+import { version } from '../../../src/cli/shared/version.ts';
 import { LEVEL_0_7 } from '../../../src/model/index.ts';
 import { commandsOn, requiresRestic } from '../../support/backups.ts';
 import { importImages } from '../../support/busybox.ts';

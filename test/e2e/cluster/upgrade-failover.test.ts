@@ -1,6 +1,6 @@
 import { resolve } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { version } from '../../../src/cli/version.ts';
+import { version } from '../../../src/cli/shared/version.ts';
 import type { ClusterVolumes, VolumeOperationInfo, VolumeRecordInfo } from '../../../src/contract/index.ts';
 import { LEVEL_0_7 } from '../../../src/model/index.ts';
 import { apiCallOk } from '../../support/api-call.ts';

@@ -2,7 +2,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { version } from '../../../src/cli/version.ts';
+import { version } from '../../../src/cli/shared/version.ts';
 import type { ClusterVolumes } from '../../../src/contract/index.ts';
 import { labHostAddress } from '../../../src/lab/index.ts';
 import { LEVEL_0_7 } from '../../../src/model/index.ts';

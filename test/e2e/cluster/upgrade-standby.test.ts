@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { version } from '../../../src/cli/version.ts';
+import { version } from '../../../src/cli/shared/version.ts';
 import type { ClusterVolumes } from '../../../src/contract/index.ts';
 import { labHostAddress } from '../../../src/lab/index.ts';
 import { LEVEL_0_7 } from '../../../src/model/index.ts';

@@ -65,7 +65,7 @@ describe('the model equals the output of docker compose config', requiresMicroma
   });
 });
 
-// src/cli/checkout/variable-histories.test.ts compares Ruche with the same expectations.
+// src/cli/everyday/deploy/checkout/variable-histories.test.ts compares Ruche with the same expectations.
 describe('the documented rule for variables equals that of Compose while nothing is stored', requiresMicromamba, () => {
   test.each(Array.from({ length: HISTORY_COUNT }, (_, at) => at + 1))('for the history %i', async (seed) => {
     const compose = join(await installFromConda('docker-compose=5'), 'bin', 'docker-compose');

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import semver from 'semver';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { version } from '../../../src/cli/version.ts';
+import { version } from '../../../src/cli/shared/version.ts';
 import { Daemon } from '../../support/daemon.ts';
 import { NetworkNamespace } from '../../support/network-namespace.ts';
 import { RELEASES, readSpecs, shellOn } from '../../support/releases.ts';

@@ -3,7 +3,7 @@ import { copyFile, cp, mkdir, mkdtemp, readFile, rm, symlink, writeFile } from '
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { version } from '../../../src/cli/version.ts';
+import { version } from '../../../src/cli/shared/version.ts';
 import { importBusybox } from '../../support/busybox.ts';
 import { succeed, succeedOnline } from '../../support/command.ts';
 import { INSTALL_TIMEOUT_MS, Machines } from '../../support/machines/machines.ts';

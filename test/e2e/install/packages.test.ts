@@ -1,7 +1,7 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { version } from '../../../src/cli/version.ts';
+import { version } from '../../../src/cli/shared/version.ts';
 import { whyRuncIsUnavailable } from '../../../tools/package/runc.ts';
 import { importBusybox } from '../../support/busybox.ts';
 import { succeed } from '../../support/command.ts';

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { version } from '../../../src/cli/version.ts';
+import { version } from '../../../src/cli/shared/version.ts';
 import { importBusybox } from '../../support/busybox.ts';
 import { buildPackages, INSTALL_TIMEOUT_MS, Machines } from '../../support/machines/machines.ts';
 import { publishRelease } from '../../support/machines/release.ts';
