@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { isUnitFile } from './test-suites.ts';
 
 /** The cost of a test without an estimate, in CPU seconds. */
-const ASSUMED_COST = { unitFile: 5, other: 60 };
+const ASSUMED_COST = { unitFile: 3, other: 60 };
 
 /** The CPU seconds of each test file and each suite of the simulator. */
 export type Costs = ReadonlyMap<string, number>;

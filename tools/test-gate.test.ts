@@ -1,3 +1,5 @@
+// @slow
+
 import { dirname, join } from 'node:path';
 import { expect, test } from 'vitest';
 import { totalCost } from './test-costs.ts';

@@ -34,6 +34,7 @@ const LONG_SIMULATION_FILES: readonly string[] = [
   'src/raft/mutation.test.ts',
   'test/sim/cli/soak.test.ts',
   'test/sim/clones.test.ts',
+  'test/sim/database-upgrade.test.ts',
   'test/sim/failover.test.ts',
   'test/sim/multi-manager.test.ts',
   'test/sim/overload.test.ts',

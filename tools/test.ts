@@ -152,16 +152,16 @@ async function interrupt(): Promise<void> {
 }
 
 async function runFastTier(): Promise<void> {
-  const unitTests = (project: string, workers: number) =>
-    vitest(project, 'vitest.config.ts', [`--project=${project}`, `--maxWorkers=${workers}`]);
+  // Each further worker would load and optimize the same code again.
+  const unitTests = (project: string) =>
+    vitest(project, 'vitest.config.ts', [`--project=${project}`, '--maxWorkers=1']);
   const checks: Step[] = [
     { name: 'lint', command: ['node_modules/.bin/biome', 'check', '--error-on-warnings', '.'] },
     { name: 'types', command: ['node_modules/.bin/tsc', '-p', '.'] },
     { name: 'web-types', command: ['node_modules/.bin/tsc', '-p', 'web'] },
   ];
-  // Each further worker loads and optimizes the same code again, so tests that never wait get only one.
-  const computations = [unitTests('pure', 1), unitTests('simulator', 1)];
-  const systemTests = isLinux ? [unitTests('unit', 2)] : [];
+  const computations = [unitTests('pure'), unitTests('simulator')];
+  const systemTests = isLinux ? [unitTests('unit')] : [];
   if (!isLinux) results.skippedSuites.push({ name: 'unit', reason: 'requires Linux, except for the pure packages' });
   process.stdout.write('Running the fast tier. Each suite prints a line when it ends.\n');
   const [hasBundle] = await Promise.all([

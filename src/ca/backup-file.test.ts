@@ -1,3 +1,5 @@
+// @slow
+
 import { expect, test } from 'vitest';
 import { SeededRandom } from '../../test/support/base/seeded-random.ts';
 import { gateOnly } from '../../test/support/skip.ts';

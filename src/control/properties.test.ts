@@ -1,3 +1,5 @@
+// @slow
+
 import * as fc from 'fast-check';
 import { test } from 'vitest';
 import { anyFault, anyPlan, type Fault, injectFault, recover } from '../../test/support/control/faults.ts';

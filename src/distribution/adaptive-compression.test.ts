@@ -1,3 +1,5 @@
+// @slow
+
 import { randomBytes } from 'node:crypto';
 import { zstdCompressSync } from 'node:zlib';
 import * as fc from 'fast-check';

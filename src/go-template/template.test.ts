@@ -1,3 +1,5 @@
+// @slow
+
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { RucheError } from '../base/index.ts';

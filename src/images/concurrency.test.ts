@@ -1,3 +1,5 @@
+// @slow
+
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import * as fc from 'fast-check';

@@ -1,3 +1,5 @@
+// @slow
+
 import { expect, test } from 'vitest';
 import { ManualClock } from '../../test/support/base/manual-clock.ts';
 import { SeededRandom } from '../../test/support/base/seeded-random.ts';

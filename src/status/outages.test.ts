@@ -1,3 +1,5 @@
+// @slow
+
 import { expect, test } from 'vitest';
 import { ComposeWorld, POSTGRES } from '../../test/support/control/compose-world.ts';
 import { RouteWorld, routed } from '../../test/support/control/route-world.ts';

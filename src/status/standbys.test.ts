@@ -1,3 +1,5 @@
+// @slow
+
 import { describe, expect, test } from 'vitest';
 import { SYNCED } from '../../test/support/control/copies.ts';
 import { FailoverWorld, requestOf } from '../../test/support/control/failover-world.ts';

@@ -1,3 +1,5 @@
+// @slow
+
 import { describe, expect, test } from 'vitest';
 import { SeededRandom } from '../../test/support/base/seeded-random.ts';
 import { SimulatedDisk, type SimulatedFaults } from '../../test/support/wal/simulated/index.ts';

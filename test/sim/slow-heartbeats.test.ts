@@ -1,3 +1,5 @@
+// @slow
+
 import { assert, expect, test } from 'vitest';
 import { workerHeartbeatPeriodMs } from '../../src/model/index.ts';
 import { startCluster } from './scripted-cluster.ts';

@@ -1,3 +1,5 @@
+// @slow
+
 import { describe, expect, test } from 'vitest';
 import { generateScenario } from './plan/index.ts';
 import { dataPlan } from './plan/named-plans.ts';

@@ -1,3 +1,5 @@
+// @slow
+
 import type { RequestOptions } from 'node:https';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import * as fc from 'fast-check';

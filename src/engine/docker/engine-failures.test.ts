@@ -1,3 +1,5 @@
+// @slow
+
 import type { ServerResponse } from 'node:http';
 import { afterAll, describe, expect, test } from 'vitest';
 import { type StubCall, StubEngine, sendJson } from '../../../test/support/engine/docker/stub-engine.ts';

@@ -1,3 +1,5 @@
+// @slow
+
 import { execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { buffer } from 'node:stream/consumers';

@@ -1,3 +1,5 @@
+// @slow
+
 import { existsSync } from 'node:fs';
 import { mkdtempDisposable, readdir } from 'node:fs/promises';
 import { tmpdir } from 'node:os';

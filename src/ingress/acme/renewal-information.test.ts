@@ -1,3 +1,5 @@
+// @slow
+
 import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempDisposable } from 'node:fs/promises';

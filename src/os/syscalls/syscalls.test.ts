@@ -1,3 +1,5 @@
+// @slow
+
 import { spawnSync } from 'node:child_process';
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';

@@ -1,3 +1,5 @@
+// @slow
+
 import { expect, test } from 'vitest';
 import { TestCluster } from '../../../test/support/replication/driver.ts';
 import { settle } from '../../../test/support/replication/fixtures.ts';

@@ -1,3 +1,5 @@
+// @slow
+
 import { expect, test } from 'vitest';
 import { ComposeWorld } from '../../../test/support/control/compose-world.ts';
 import { findOperation, planRestore } from '../../control/index.ts';

@@ -1,3 +1,5 @@
+// @slow
+
 import { execFileSync } from 'node:child_process';
 import { hash } from 'node:crypto';
 import { Readable } from 'node:stream';

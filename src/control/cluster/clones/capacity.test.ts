@@ -1,3 +1,5 @@
+// @slow
+
 // A clone that lacks memory or disk space says so, at its admission, during its restore, and when it is evicted.
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';

@@ -1,3 +1,5 @@
+// @slow
+
 import { expect, test } from 'vitest';
 import { routed } from '../../../../test/support/control/route-world.ts';
 import { SiteWorld } from '../../../../test/support/control/site-world.ts';

@@ -1,3 +1,5 @@
+// @slow
+
 import { expect, test } from 'vitest';
 import { StackWorld, service } from '../../../../test/support/control/stack-world.ts';
 import { buildTagOf, type Node, nameOf, STACK_LABEL } from '../../../model/index.ts';

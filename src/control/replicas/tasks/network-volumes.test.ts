@@ -1,3 +1,5 @@
+// @slow
+
 import { expect, test } from 'vitest';
 import { FailoverWorld } from '../../../../test/support/control/failover-world.ts';
 import { web } from '../../../../test/support/control/specs.ts';

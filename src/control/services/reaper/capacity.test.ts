@@ -1,3 +1,5 @@
+// @slow
+
 import { expect, test } from 'vitest';
 import { seconds, toImage, web } from '../../../../test/support/control/specs.ts';
 import { World } from '../../../../test/support/control/world.ts';

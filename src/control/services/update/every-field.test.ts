@@ -1,3 +1,5 @@
+// @slow
+
 import { describe, expect, test } from 'vitest';
 import { World } from '../../../../test/support/control/world.ts';
 import { type ServiceSpec, serviceSpecSchema } from '../../../model/index.ts';

@@ -1,3 +1,5 @@
+// @slow
+
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { web } from '../../../../test/support/control/specs.ts';

@@ -1,3 +1,5 @@
+// @slow
+
 import { expect, test } from 'vitest';
 import { job, Labels, StackWorld, service } from '../../../../test/support/control/stack-world.ts';
 import { gateOnly } from '../../../../test/support/skip.ts';

@@ -1,3 +1,5 @@
+// @slow
+
 import { expect, test } from 'vitest';
 import { RouteWorld, routed } from '../../../../test/support/control/route-world.ts';
 import type { RequestedService } from '../../../../test/support/control/stack-world.ts';

@@ -1,3 +1,5 @@
+// @slow
+
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { description, type FakeAgent, node, setUp } from '../../../../test/support/manager/dispatcher.ts';

@@ -1,3 +1,5 @@
+// @slow
+
 import { expect, test } from 'vitest';
 import { memoryCluster } from '../../../../test/support/rpc/cluster.ts';
 import {

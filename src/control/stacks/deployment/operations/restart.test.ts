@@ -1,3 +1,5 @@
+// @slow
+
 import { expect, test } from 'vitest';
 import { job, StackWorld, service } from '../../../../../test/support/control/stack-world.ts';
 import { planDeployment, unrestrictedCaller } from '../index.ts';

@@ -1,3 +1,5 @@
+// @slow
+
 import { describe, expect, test } from 'vitest';
 import { job, type RequestedService, StackWorld, service } from '../../../../../test/support/control/stack-world.ts';
 import type { Node } from '../../../../model/index.ts';

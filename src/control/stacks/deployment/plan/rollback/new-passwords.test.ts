@@ -1,3 +1,5 @@
+// @slow
+
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { ComposeWorld, POSTGRES } from '../../../../../../test/support/control/compose-world.ts';

@@ -1,3 +1,5 @@
+// @slow
+
 import { expect, test, vi } from 'vitest';
 import { ComposeWorld } from '../../../../../../test/support/control/compose-world.ts';
 import { type DatabaseName, databaseOf, parseServer, withBranch } from '../../../../../model/index.ts';

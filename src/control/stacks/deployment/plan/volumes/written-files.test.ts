@@ -1,3 +1,5 @@
+// @slow
+
 import { expect, test } from 'vitest';
 import { ComposeWorld } from '../../../../../../test/support/control/compose-world.ts';
 import { service } from '../../../../../../test/support/control/stack-world.ts';
