@@ -32,7 +32,7 @@ const restartRequestSchema = Type.Object(
 );
 
 const restartPlanSchema = named('RestartPlan', {
-  Operation: optional(integer('A dry run has none, and neither has one service below feature level 6.')),
+  Operation: optional(integer('A dry run has none.')),
   Restarts: list(
     Type.Object({ Name: text(), Trigger: optional(text('The dependency with `restart: true` that causes it.')) }),
     'In the order in which they run.',

@@ -48,10 +48,10 @@ test.each([
 });
 
 test.each([
-  { level: 4, version: '0.7.0', outcome: 'First upgrade all nodes with the ruche command of version 0.6' },
-  { level: 4, version: '0.7.0-dev', outcome: 'Nothing was changed' },
-  { level: 4, version: '0.6.1', outcome: 'undefined' },
-  { level: 5, version: '0.7.0', outcome: 'undefined' },
+  { level: 5, version: '0.8.0', outcome: 'First upgrade all nodes with the ruche command of version 0.7' },
+  { level: 4, version: '0.8.0-dev', outcome: 'Nothing was changed' },
+  { level: 5, version: '0.7.1', outcome: 'undefined' },
+  { level: 6, version: '0.8.0', outcome: 'undefined' },
 ])('an upgrade skips no release: from level $level to $version', async ({ level, version, outcome }) => {
   const socket = await serveJson(() => ({ FeatureLevel: level }));
   expect(await requireUpgradePath(socket, version).then(String, String)).toContain(outcome);

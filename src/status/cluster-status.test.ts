@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { cluster, clusterObject, put, write } from '../../test/support/store/fixtures.ts';
-import { LEVEL_0_6 } from '../model/index.ts';
+import { LEVEL_0_7 } from '../model/index.ts';
 import { assessCluster } from './cluster-status.ts';
 
 test.each([
@@ -9,7 +9,7 @@ test.each([
 ])('reports $reportedMs as the slowed heartbeat period of $nodes nodes', ({ nodes, reportedMs }) => {
   const store = cluster({ nodes });
   const object = clusterObject();
-  write(store, [put('cluster', { ...object, Internal: { ...object.Internal, FeatureLevel: LEVEL_0_6 } })]);
+  write(store, [put('cluster', { ...object, Internal: { ...object.Internal, FeatureLevel: LEVEL_0_7 } })]);
   const steps = assessCluster(
     { view: () => store, storeNow: () => 0, leader: () => undefined },
     {

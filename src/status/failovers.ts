@@ -48,10 +48,8 @@ import {
   databaseMountOf,
   describeVolumes,
   discardingBranches,
-  hasFeatureLevel,
   hasOperationEnded,
   isJob,
-  LEVEL_0_7,
   locksOf,
   type Node,
   nameOf,
@@ -130,7 +128,7 @@ function openingOf(view: View, { Spec }: VolumeOperation, promotedAt: Instant): 
   const moved = Spec.MovedSlots.flatMap(({ ServiceID }) => view.get('service', ServiceID) ?? []);
   const servers = moved.filter((service) => !isJob(service.Spec) && stackOf(service) !== undefined);
   const service = servers.find((each) => databaseMountOf(each.Spec) !== undefined) ?? servers[0];
-  if (service === undefined || !hasFeatureLevel(view, LEVEL_0_7)) return undefined;
+  if (service === undefined) return undefined;
   // A time without its fraction of a second is still before the failover.
   const At = timeOfDay(view, promotedAt).replace(/\.\d+/, '');
   return { Kind: 'open-lost-writes', Service: nameOf('service', service), At };

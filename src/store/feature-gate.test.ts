@@ -1,7 +1,7 @@
 import { expect, onTestFinished, test } from 'vitest';
 import { registerLabel } from '../../test/support/labels.ts';
 import { cluster, clusterObject, nodeObject, put, serviceObject, write } from '../../test/support/store/fixtures.ts';
-import { HOLD_LABEL, kinds, LEVEL_0_6, LEVEL_0_7, type ServiceSpec } from '../model/index.ts';
+import { HOLD_LABEL, kinds, LEVEL_0_7, LEVEL_0_8, type ServiceSpec } from '../model/index.ts';
 import { checkFeatureLevel, requireFeature, type Store, type Transaction } from './index.ts';
 
 /** Creates a cluster with one node for each of `nodeLevels`, which are the newest levels that the nodes support. */
@@ -9,7 +9,7 @@ function clusterAt(FeatureLevel: number, nodeLevels: readonly number[], Labels =
   const store = cluster();
   const initial = clusterObject({ Labels });
   const nodes = nodeLevels.map((NewestLevel, at) => {
-    const Ruche = { Version: `0.${NewestLevel + 1}.0`, OldestLevel: LEVEL_0_6, NewestLevel };
+    const Ruche = { Version: `0.${NewestLevel + 1}.0`, OldestLevel: LEVEL_0_7, NewestLevel };
     return put('node', { ...nodeObject({}, at + 1), Description: { Hostname: `host${at + 1}`, Internal: { Ruche } } });
   });
   const object = { ...initial, Internal: { ...initial.Internal, FeatureLevel } };
@@ -31,33 +31,33 @@ test.each<[string, Transaction]>([
   ['a removal', { preconditions: [], changes: [{ kind: 'remove', table: 'node', id: 'node1' }] }],
   ['a precondition', { preconditions: [{ kind: 'absent', table: 'node', id: 'node1' }], changes: [] }],
 ])('rejects %s of a kind that is newer than the level', (_what, transaction) => {
-  expect(() => checkFeatureLevel(clusterAt(LEVEL_0_6, [5]), transaction)).not.toThrow();
-  redefineNodes({ level: LEVEL_0_7 });
-  expect(() => checkFeatureLevel(clusterAt(LEVEL_0_6, [5]), transaction)).toThrow(
+  expect(() => checkFeatureLevel(clusterAt(LEVEL_0_7, [6]), transaction)).not.toThrow();
+  redefineNodes({ level: LEVEL_0_8 });
+  expect(() => checkFeatureLevel(clusterAt(LEVEL_0_7, [6]), transaction)).toThrow(
     'the object type node is not available',
   );
-  expect(() => checkFeatureLevel(clusterAt(LEVEL_0_7, [6]), transaction)).not.toThrow();
+  expect(() => checkFeatureLevel(clusterAt(LEVEL_0_8, [7]), transaction)).not.toThrow();
 });
 
 test('rejects an object that uses a newer feature, and names the nodes to upgrade', () => {
-  redefineNodes({ features: () => [{ name: 'the field Color', level: LEVEL_0_7 }] });
-  expect(() => checkFeatureLevel(clusterAt(LEVEL_0_6, [5, 6, 5]), putNode)).toThrow(
-    'the field Color is not available until the whole cluster uses Ruche 0.7 or later: upgrade host1 (0.6.0), host3 (0.6.0)',
+  redefineNodes({ features: () => [{ name: 'the field Color', level: LEVEL_0_8 }] });
+  expect(() => checkFeatureLevel(clusterAt(LEVEL_0_7, [6, 7, 6]), putNode)).toThrow(
+    'the field Color is not available until the whole cluster uses Ruche 0.8 or later: upgrade host1 (0.7.0), host3 (0.7.0)',
   );
 });
 
 test.each([
-  [[5, 6], 'true', ': upgrade host1 (0.6.0), and then end the hold on the feature level with "ruche cluster release"'],
-  [[6, 6], 'true', ': end the hold'],
-  [[6, 6], 'false', ': the feature level is about to rise, so try again'],
+  [[6, 7], 'true', ': upgrade host1 (0.7.0), and then end the hold on the feature level with "ruche cluster release"'],
+  [[7, 7], 'true', ': end the hold'],
+  [[7, 7], 'false', ': the feature level is about to rise, so try again'],
 ])('says what to do for the node levels %j and the hold %s', (levels, hold, remedy) => {
-  const store = clusterAt(LEVEL_0_6, levels, { [HOLD_LABEL]: hold });
-  expect(() => requireFeature(store, { name: 'the feature', level: LEVEL_0_7 })).toThrow(remedy);
+  const store = clusterAt(LEVEL_0_7, levels, { [HOLD_LABEL]: hold });
+  expect(() => requireFeature(store, { name: 'the feature', level: LEVEL_0_8 })).toThrow(remedy);
 });
 
 test('rejects newer labels, except for a container label that is not enabled', () => {
   for (const scope of ['service', 'container', 'cluster'] as const) registerLabel(`ruche.${scope}`, { scope });
-  const store = clusterAt(LEVEL_0_6, [5]);
+  const store = clusterAt(LEVEL_0_7, [6]);
   const check = (change: Transaction['changes'][number]) => () =>
     checkFeatureLevel(store, { preconditions: [], changes: [change] });
   const checkService = (spec: ServiceSpec) => check(put('service', serviceObject({ spec })));

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { cluster, clusterObject, put, write } from '../../test/support/store/fixtures.ts';
-import { LEVEL_0_6, type NetworkId, type NodeId, type Task } from '../model/index.ts';
+import { LEVEL_0_7, type NetworkId, type NodeId, type Task } from '../model/index.ts';
 import type { Change, LoggedTransaction, Transaction } from './change.ts';
 import { decodeEntry, encodeEntry } from './codec/entry.ts';
 import { checkEntry } from './codec/entry-check.ts';
@@ -10,7 +10,7 @@ import type { Store } from './store.ts';
 function setUp() {
   const store = cluster({ nodes: 2, service: {}, tasks: [{ id: 'a', node: 'node1', state: 'assigned' }] });
   const object = clusterObject();
-  write(store, [put('cluster', { ...object, Internal: { ...object.Internal, FeatureLevel: LEVEL_0_6 } })]);
+  write(store, [put('cluster', { ...object, Internal: { ...object.Internal, FeatureLevel: LEVEL_0_7 } })]);
   return { store, task: store.get('task', 'a') ?? expect.unreachable('no task') };
 }
 

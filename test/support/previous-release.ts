@@ -12,6 +12,7 @@ import { skipUnless } from './skip.ts';
  */
 const commits = {
   '0.6.0': '34784d8bdefe27c2be931bb4d818006543eb2009',
+  '0.7.0': '8003867e74f4d49f321a4d924ca47f4216989fd3',
 };
 type Version = keyof typeof commits;
 

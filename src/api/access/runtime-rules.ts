@@ -1,5 +1,5 @@
 import { formatList } from '../../base/index.ts';
-import { advise, COMMAND, hasFeatureLevel, LEVEL_0_7, labelValue, nameOf, runcWarning } from '../../model/index.ts';
+import { advise, COMMAND, labelValue, nameOf, runcWarning } from '../../model/index.ts';
 import { denied } from '../http/errors.ts';
 import type { RuleContext } from './rule-context.ts';
 
@@ -9,8 +9,8 @@ import type { RuleContext } from './rule-context.ts';
  */
 export function requireHardenedRunc({ permissions, view: read }: Pick<RuleContext, 'permissions' | 'view'>): undefined {
   const view = read();
-  // The privilege `containers` leads to root anyway. Below this level, an administrator could not store the label.
-  if (permissions.allows('containers') || !hasFeatureLevel(view, LEVEL_0_7)) return;
+  // The privilege `containers` leads to root anyway.
+  if (permissions.allows('containers')) return;
   if (labelValue(view.cluster()?.Spec ?? {}, 'ruche.limits.old-runc') === 'allow') return;
   const nodes = [...view.list('node')].filter(
     ({ Spec, Description }) => Spec.Availability !== 'drain' && runcWarning(Description?.Internal?.Runc) !== undefined,

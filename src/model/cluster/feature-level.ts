@@ -1,16 +1,16 @@
 import type { Cluster } from './cluster.ts';
 
-/** The feature level of everything that Ruche 0.6 understands. */
-export const LEVEL_0_6 = 5;
-/** The feature level of the kinds, labels and fields that Ruche 0.7 adds. */
+/** The feature level of everything that Ruche 0.7 understands. */
 export const LEVEL_0_7 = 6;
+/** The feature level of the kinds, labels and fields that Ruche 0.8 adds. */
+export const LEVEL_0_8 = 7;
 
-export type FeatureLevel = typeof LEVEL_0_6 | typeof LEVEL_0_7;
+export type FeatureLevel = typeof LEVEL_0_7 | typeof LEVEL_0_8;
 
 /** The first release that supports each feature level. */
 export const releaseOfLevel: Readonly<Record<FeatureLevel, string>> = {
-  [LEVEL_0_6]: '0.6',
   [LEVEL_0_7]: '0.7',
+  [LEVEL_0_8]: '0.8',
 };
 
 /** Something that a cluster may store only from a certain feature level on. */
@@ -33,8 +33,8 @@ export interface RucheVersion {
  * reached it. See docs/checklists/new-feature-level.md.
  */
 export const featureLevels = {
-  OldestLevel: LEVEL_0_6,
-  NewestLevel: LEVEL_0_7,
+  OldestLevel: LEVEL_0_7,
+  NewestLevel: LEVEL_0_8,
 } as const satisfies Partial<RucheVersion>;
 
 /** Reports whether the cluster has reached a feature level. Control loops check this before they use a new feature. */

@@ -1,4 +1,3 @@
-import { LEVEL_0_7 } from '../cluster/feature-level.ts';
 import { cronType } from './cron.ts';
 import type { LabelRule } from './rule.ts';
 import { booleanType, type LabelType } from './value-types.ts';
@@ -16,7 +15,6 @@ export const backupLabels = {
   'ruche.backup.check': {
     scope: 'service',
     type: commandType,
-    level: LEVEL_0_7,
     privilege: 'none',
     description:
       'Fails a drill unless this command succeeds. It runs with /bin/sh -e in a sealed copy of the service that has the restored data.',
@@ -32,7 +30,6 @@ export const backupLabels = {
   'ruche.backup.dump': {
     scope: 'service',
     type: booleanType,
-    level: LEVEL_0_7,
     privilege: 'none',
     default: 'false',
     description:
@@ -42,7 +39,6 @@ export const backupLabels = {
     scope: 'service',
     type: cronType,
     canBeOff: true,
-    level: LEVEL_0_7,
     privilege: 'none',
     description:
       "Restores the newest backup of the service's stack into a sealed copy at these times, and runs its checks. The service needs ruche.backup.schedule.",
@@ -50,7 +46,6 @@ export const backupLabels = {
   'ruche.backup.dump-only': {
     scope: 'service',
     type: booleanType,
-    level: LEVEL_0_7,
     privilege: 'none',
     defaultText:
       'true for a deployed PostgreSQL server with one volume and no snapshots, and for a service that replicates itself',

@@ -1,5 +1,4 @@
 import { COMMAND } from '../../commands/index.ts';
-import { LEVEL_0_7 } from '../cluster/feature-level.ts';
 import type { LabelRule } from './rule.ts';
 import { booleanType, type LabelType } from './value-types.ts';
 
@@ -24,7 +23,6 @@ export const encryptionLabels = {
   },
   [ENCRYPTION_UNAVAILABLE_LABEL]: {
     ...setting,
-    level: LEVEL_0_7,
     isInternal: true,
     type: booleanType,
     default: 'false',

@@ -1,5 +1,4 @@
 import { COMMAND } from '../../commands/index.ts';
-import { LEVEL_0_7 } from '../cluster/feature-level.ts';
 import { forwardAuthType, rateLimitType, responseHeadersType } from './ingress-option-types.ts';
 import {
   accessLogType,
@@ -82,7 +81,6 @@ export const ingressLabels = {
   },
   'ruche.http.wait': {
     ...routeOption,
-    level: LEVEL_0_7,
     type: routeWaitType,
     defaultText: '30s',
     description:

@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
 import { registerLabel } from '../../../test/support/labels.ts';
+import { LEVEL_0_8 } from '../cluster/feature-level.ts';
 import { meshModeOf } from '../service/policies.ts';
 import { checkLabels, labelFeatures, labelPrivileges } from './check.ts';
 import { labelGroups, labelValue } from './lookup.ts';
@@ -61,7 +62,10 @@ test('a label with groups is validated, gated, authorized and read in each group
   const Labels = { 'ruche.test.web.on': 'true', 'ruche.test.admin.on': 'false' };
   expect(() => checkLabels(Labels, 'service')).not.toThrow();
   expect(() => checkLabels({ 'ruche.test.web.on': '1' }, 'service')).toThrow('label ruche.test.web.on must be true');
-  expect([...labelFeatures(Labels, 'service')]).toContainEqual({ name: 'the label ruche.test.web.on', level: 6 });
+  expect([...labelFeatures(Labels, 'service')]).toContainEqual({
+    name: 'the label ruche.test.web.on',
+    level: LEVEL_0_8,
+  });
   expect(labelPrivileges('ruche.test.web.on', 'true')).toEqual(['label:ruche.test.on']);
   expect(labelGroups(Labels, 'ruche.test')).toEqual(['admin', 'web']);
   expect(labelGroups({ ...Labels, 'ruche.test.on': 'true' }, 'ruche.test')).toEqual([undefined, 'admin', 'web']);

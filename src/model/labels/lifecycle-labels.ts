@@ -1,5 +1,4 @@
 import { COMMAND } from '../../commands/index.ts';
-import { LEVEL_0_7 } from '../cluster/feature-level.ts';
 import type { LabelRule } from './rule.ts';
 import { booleanType, choiceType, type LabelType, positiveDurationType, textType } from './value-types.ts';
 
@@ -48,7 +47,6 @@ const common = { privilege: 'none' } as const;
 export const lifecycleLabels = {
   'ruche.database': {
     scope: 'service',
-    level: LEVEL_0_7,
     privilege: 'none',
     type: choiceType(['auto', 'off', 'self-upgrading']),
     default: 'auto',
@@ -57,7 +55,6 @@ export const lifecycleLabels = {
   },
   'ruche.database.check': {
     scope: 'service',
-    level: LEVEL_0_7,
     isInternal: true,
     privilege: 'none',
     type: booleanType,
@@ -66,7 +63,6 @@ export const lifecycleLabels = {
   },
   'ruche.database.directory': {
     scope: 'service',
-    level: LEVEL_0_7,
     isInternal: true,
     privilege: 'none',
     type: textType,
@@ -74,7 +70,6 @@ export const lifecycleLabels = {
   },
   'ruche.database.server': {
     scope: 'service',
-    level: LEVEL_0_7,
     isInternal: true,
     privilege: 'none',
     type: textType,
@@ -120,7 +115,6 @@ export const lifecycleLabels = {
   },
   'ruche.run.placeholder': {
     scope: 'service',
-    level: LEVEL_0_7,
     privilege: 'none',
     type: booleanType,
     default: 'false',
@@ -128,7 +122,6 @@ export const lifecycleLabels = {
   },
   'ruche.update.overlap': {
     scope: 'service',
-    level: LEVEL_0_7,
     privilege: 'none',
     type: choiceType(['always', 'if-listening']),
     description:
@@ -136,7 +129,6 @@ export const lifecycleLabels = {
   },
   'ruche.update.strategy': {
     scope: 'service',
-    level: LEVEL_0_7,
     privilege: 'none',
     type: choiceType(['rolling', 'one-then-all']),
     default: 'rolling',

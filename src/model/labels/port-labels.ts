@@ -1,5 +1,4 @@
 import { COMMAND } from '../../commands/index.ts';
-import { LEVEL_0_7 } from '../cluster/feature-level.ts';
 import type { LabelRule } from './rule.ts';
 import { booleanType, choiceType, type LabelType, wholeNumberType } from './value-types.ts';
 
@@ -32,7 +31,6 @@ export const portLabels = {
   'ruche.ports.ipv6': {
     scope: 'service',
     type: booleanType,
-    level: LEVEL_0_7,
     privilege: 'none',
     defaultText: 'false, except for a service from before version 0.7',
     description:
@@ -41,7 +39,6 @@ export const portLabels = {
   'ruche.network.metadata': {
     scope: 'service',
     type: booleanType,
-    level: LEVEL_0_7,
     privilege: 'label',
     defaultText: 'false, except in a stack from before version 0.7',
     description:
@@ -50,7 +47,6 @@ export const portLabels = {
   'ruche.ports.unguarded': {
     scope: 'service',
     type: portRangesType,
-    level: LEVEL_0_7,
     privilege: 'none',
     description: `Lets the docker CLI publish these target ports, although they bypass the password, allowlist or forward authentication of a route. For \`${COMMAND.deploy}\`, give the port an address instead.`,
   },

@@ -1,5 +1,5 @@
 import { COMMAND } from '../../commands/index.ts';
-import { HOLD_LABEL, LEVEL_0_7 } from '../cluster/feature-level.ts';
+import { HOLD_LABEL } from '../cluster/feature-level.ts';
 import { affinityTargetsType, placementNodeType } from './affinity-label.ts';
 import { backupLabels } from './backup-labels.ts';
 import { containerOptionLabels } from './container-options.ts';
@@ -262,7 +262,6 @@ export const labelRegistry = {
   },
   'ruche.volume.shared': {
     scope: 'service',
-    level: LEVEL_0_7,
     type: pathListType,
     privilege: 'none',
     description:
@@ -309,7 +308,6 @@ export const labelRegistry = {
   'ruche.limits.old-runc': {
     scope: 'cluster',
     type: choiceType(['refuse', 'allow']),
-    level: LEVEL_0_7,
     privilege: 'none',
     default: 'refuse',
     description:

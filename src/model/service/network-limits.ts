@@ -48,6 +48,7 @@ function isInherited(view: ClusterView, list: keyof InheritedAccess, name: strin
 
 /** Reports whether the tasks of a service must not reach a cloud's metadata service. */
 export function blocksMetadata(view: ClusterView, spec: Pick<ServiceSpec, 'Labels'>): boolean {
+  // A state of version 0.6 has no `InheritedAccess` until its leader has raised the level.
   if (!hasFeatureLevel(view, LEVEL_0_7)) return false;
   const stack = spec.Labels?.[STACK_LABEL] ?? '';
   if (parentStackOf(stack) !== undefined) return true;

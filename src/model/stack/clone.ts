@@ -1,7 +1,6 @@
 /** Sealed, temporary copies of a stack with its data. All times are store times. See docs/design/clones.md. */
 import type { Instant } from '../../base/index.ts';
 import type { BackupSnapshot } from '../backup/kinds.ts';
-import { LEVEL_0_7 } from '../cluster/feature-level.ts';
 import type { NodeId } from '../ids.ts';
 import type { Kind } from '../kind.ts';
 import type { InternalMeta, Meta } from '../meta.ts';
@@ -155,7 +154,6 @@ export const cloneId = (name: string): string => `clone:${name}`;
 export const isCloneOutcome = (state: CloneState): state is CloneOutcome => endStates.some((each) => each === state);
 
 export const cloneKind: Kind<Clone, 'stack' | 'principal'> = {
-  level: LEVEL_0_7,
   indexes: {
     stack: ({ Spec }) => Spec.Stack,
     principal: ({ Internal }) => Internal.Principal,

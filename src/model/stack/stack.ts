@@ -1,7 +1,6 @@
 import type { Instant } from '../../base/index.ts';
 import type { Remedy } from '../../commands/index.ts';
 import { parentStackOf } from '../access/preview-name.ts';
-import { LEVEL_0_7 } from '../cluster/feature-level.ts';
 import type { NodeId, ServiceId, TaskId } from '../ids.ts';
 import type { HttpRoute } from '../ingress/routes.ts';
 import { changedAttribute, type Kind } from '../kind.ts';
@@ -231,7 +230,7 @@ export interface StackOperation extends StoredStack {
 /** Operations are numbered, so two that are decided on the same state conflict when they are committed. */
 export const stackOperationId = (number: number): string => `operation:${number}`;
 
-export const stackOperationKind: Kind<StackOperation> = { level: LEVEL_0_7, indexes: {} };
+export const stackOperationKind: Kind<StackOperation> = { indexes: {} };
 
 export const stackId = (name: string): string => `stack:${name}`;
 
@@ -240,10 +239,6 @@ export function isInProgress(state: DeploymentState): boolean {
 }
 
 export const stackKind: Kind<StoredStack, 'parent'> = {
-  features: ({ Deployment }) =>
-    Deployment.VolumeSteps || Deployment.VolumeRemoval
-      ? [{ name: 'moving, restoring or removing the volumes of a stack in one operation', level: LEVEL_0_7 }]
-      : [],
   nameOf: (stack) => stack.Spec.Name,
   indexes: { parent: ({ Spec, Preview }) => Preview && parentStackOf(Spec.Name) },
   events: {

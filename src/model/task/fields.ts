@@ -1,4 +1,4 @@
-import { type Feature, type FeatureLevel, LEVEL_0_7 } from '../cluster/feature-level.ts';
+import type { Feature, FeatureLevel } from '../cluster/feature-level.ts';
 import type { Task, TaskInternal, TaskStatus } from './task.ts';
 
 /*
@@ -12,11 +12,7 @@ const taskLevels: FieldLevels<Task> = {};
 
 const statusLevels: FieldLevels<TaskStatus> = {};
 
-const internalLevels: FieldLevels<TaskInternal> = {
-  Preparation: LEVEL_0_7,
-  IsPlanned: LEVEL_0_7,
-  AwaitsCallers: LEVEL_0_7,
-};
+const internalLevels: FieldLevels<TaskInternal> = {};
 
 /** Yields the fields of a task that need a feature level. */
 export function* taskFeatures(task: Task): Generator<Feature> {

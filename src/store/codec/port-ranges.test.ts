@@ -1,6 +1,6 @@
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { LEVEL_0_6, type PortConfig, portKey, type Service } from '../../model/index.ts';
+import { LEVEL_0_7, type PortConfig, portKey, type Service } from '../../model/index.ts';
 import type { Transaction } from '../change.ts';
 import { perTable, type Tables } from '../tables.ts';
 import { decodeEntry, encodeTransaction, joinEntry } from './entry.ts';
@@ -59,7 +59,7 @@ test('packs the ports of every kind in a snapshot', async () => {
   const ports = range(1, 500, ['udp']);
   const tables = {
     ...perTable(() => []),
-    cluster: [{ Internal: { FeatureLevel: LEVEL_0_6 } }],
+    cluster: [{ Internal: { FeatureLevel: LEVEL_0_7 } }],
     service: [serviceWith(ports)],
     template: [{ EndpointSpec: { Ports: ports } }],
     task: [{ Status: { PortStatus: { Ports: ports } } }],

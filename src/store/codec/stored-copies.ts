@@ -1,7 +1,4 @@
-/**
- * Formats 4 and 5 spread the copies of a volume record over seven fields. Records are written in that form too, because
- * a manager of version 0.6 may share the log. The conversion loses nothing of a valid record.
- */
+/** The stored format spreads the copies of a volume record over seven fields. The conversion loses nothing of a valid record. */
 import {
   type CopyState,
   formerPrimariesOf,

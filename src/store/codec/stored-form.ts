@@ -4,7 +4,7 @@ import type { TableName, Tables } from '../tables.ts';
 import { packPorts, unpackPorts } from './port-ranges.ts';
 import { packCopies, unpackCopies } from './stored-copies.ts';
 
-/** Format 5 has three flags in place of `SkippedRun`. They are written too, because a manager of 0.6 may share the log. */
+/** The stored format has three flags in place of `SkippedRun`. */
 type StoredService = Service & {
   readonly JobStatus?: { readonly IsSkipped?: true };
   readonly Internal: { readonly KeepsCompletion?: true; readonly CompletedBeforeRestore?: true };

@@ -10,8 +10,6 @@ import {
   databaseOf,
   dataNameOf,
   desiredReplicas,
-  hasFeatureLevel,
-  LEVEL_0_7,
   localVolumeMounts,
   nameInCopy,
   type PayloadReader,
@@ -46,7 +44,7 @@ export interface OutdatedLogins {
  */
 export function outdatedLogins(view: View, Spec: OperationSpec): OutdatedLogins[] {
   const { Stack: stack } = Spec;
-  if (stack === undefined || !hasFeatureLevel(view, LEVEL_0_7)) return [];
+  if (stack === undefined) return [];
   const original = stackOfClone(stack);
   const services = upcomingServices(view, stack);
   const stored = view.get('stack', stackId(stack));

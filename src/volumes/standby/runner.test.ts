@@ -4,7 +4,7 @@ import { describe, expect, test } from 'vitest';
 import { ManualClock } from '../../../test/support/base/manual-clock.ts';
 import { firstRecord } from '../../../test/support/control/copy-histories.ts';
 import type { SyncPlan } from '../../control/index.ts';
-import { findCompleteCopy, LEVEL_0_6, type NodeId, type StandbyVolume } from '../../model/index.ts';
+import { findCompleteCopy, LEVEL_0_7, type NodeId, type StandbyVolume } from '../../model/index.ts';
 import type { View } from '../../store/index.ts';
 import { volumeDataError } from '../errors.ts';
 import { type VolumeMark, VolumeMarks } from '../host/marks.ts';
@@ -130,7 +130,7 @@ function start() {
     prepare: () => expect.unreachable(),
     fetch: () => expect.unreachable(),
   };
-  const view = { cluster: () => ({ Internal: { FeatureLevel: LEVEL_0_6 } }) } as unknown as View;
+  const view = { cluster: () => ({ Internal: { FeatureLevel: LEVEL_0_7 } }) } as unknown as View;
   const manager = () => ({ view: () => view, storeNow: () => clock.now() });
   const runner = new StandbyRunner({ clock, manager, transport });
   const sync = (from = 'a', generation = 1, method: 'sync' | 'syncForMove' = 'sync') => {

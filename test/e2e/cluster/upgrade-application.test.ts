@@ -10,7 +10,7 @@ import type { TLSSocket } from 'node:tls';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { version } from '../../../src/cli/shared/version.ts';
 import { labHostAddress } from '../../../src/lab/index.ts';
-import { LEVEL_0_7 } from '../../../src/model/index.ts';
+import { LEVEL_0_8 } from '../../../src/model/index.ts';
 import { commandsOn, requiresRestic } from '../../support/backups.ts';
 import { importImages } from '../../support/busybox.ts';
 import { succeed } from '../../support/command.ts';
@@ -60,11 +60,11 @@ async function visit(host: string, ca: string): Promise<string> {
   return `${routed} ${await published.text()} ${fingerprint}`;
 }
 
-describe('an application that version 0.6.0 has deployed', withRelease('0.6.0'), () => {
+describe('an application that version 0.7.0 has deployed', withRelease('0.7.0'), () => {
   test('keeps its volumes, ports, routes, certificates and backups in an upgrade', requiresRestic, async () => {
     const directory = await mkdtemp(join(tmpdir(), 'ruche-e2e-upgrade-'));
     onTestFinished(() => rm(directory, { recursive: true, force: true }));
-    const oldRelease = { version: '0.6.0', program: await buildPreviousRelease('0.6.0') };
+    const oldRelease = { version: '0.7.0', program: await buildPreviousRelease('0.7.0') };
     const newRelease = { version, program: resolve('dist/ruche.mjs') };
     const { swarm, install, featureLevel } = await startOldCluster(oldRelease, newRelease, 1, 1);
     const socket = swarm.socketOf('node1');
@@ -99,7 +99,7 @@ describe('an application that version 0.6.0 has deployed', withRelease('0.6.0'),
 
     const tasks = await runningTaskIds(swarm);
     for (const host of swarm.hosts) await install(newRelease, host);
-    await expect.poll(featureLevel).toBe(LEVEL_0_7);
+    await expect.poll(featureLevel).toBe(LEVEL_0_8);
     expect(await runningTaskIds(swarm)).toEqual(tasks);
 
     // The new version reads the same file in the same way.

@@ -6,7 +6,7 @@ import { join, resolve } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { version } from '../../../src/cli/shared/version.ts';
-import { LEVEL_0_7 } from '../../../src/model/index.ts';
+import { LEVEL_0_7, LEVEL_0_8 } from '../../../src/model/index.ts';
 import { commandsOn, requiresRestic } from '../../support/backups.ts';
 import { importImages } from '../../support/busybox.ts';
 import { succeed } from '../../support/command.ts';
@@ -57,6 +57,7 @@ describe('data that has the defaults of version 0.6.0', withRelease('0.6.0'), ()
     await chmod(directory, 0o755);
     await serveNetworkVolume(join(directory, 'storage'));
     const oldRelease = { version: '0.6.0', program: await buildPreviousRelease('0.6.0') };
+    const previousRelease = { version: '0.7.0', program: await buildPreviousRelease('0.7.0') };
     const newRelease = { version, program: resolve('dist/ruche.mjs') };
     const { swarm, install, featureLevel } = await startOldCluster(oldRelease, newRelease, 3, 0);
     const socket = swarm.socketOf('node1');
@@ -89,8 +90,10 @@ describe('data that has the defaults of version 0.6.0', withRelease('0.6.0'), ()
     expect(await rows()).toEqual(withData);
 
     const tasks = await runningTaskIds(swarm);
-    for (const host of swarm.hosts) await install(newRelease, host);
+    for (const host of swarm.hosts) await install(previousRelease, host);
     await expect.poll(featureLevel).toBe(LEVEL_0_7);
+    for (const host of swarm.hosts) await install(newRelease, host);
+    await expect.poll(featureLevel).toBe(LEVEL_0_8);
 
     await ruche('backup now shop_dump');
     expect((await snapshots('shop_dump')).map(({ Kind }) => Kind)).toEqual(['dump']);

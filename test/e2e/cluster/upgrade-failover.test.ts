@@ -2,7 +2,7 @@ import { resolve } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { version } from '../../../src/cli/shared/version.ts';
 import type { ClusterVolumes, VolumeOperationInfo, VolumeRecordInfo } from '../../../src/contract/index.ts';
-import { LEVEL_0_7 } from '../../../src/model/index.ts';
+import { LEVEL_0_8 } from '../../../src/model/index.ts';
 import { apiCallOk } from '../../support/api-call.ts';
 import { commandsOn, requiresBtrfs } from '../../support/backups.ts';
 import { importImages } from '../../support/busybox.ts';
@@ -12,9 +12,9 @@ import { startOldCluster } from '../../support/upgrade-lab.ts';
 
 const POLL = { timeout: OPERATION_TIMEOUT_MS, interval: 1_000 };
 
-describe('a failover that version 0.6.0 has begun', { ...withRelease('0.6.0'), timeout: 900_000 }, () => {
+describe('a failover that version 0.7.0 has begun', { ...withRelease('0.7.0'), timeout: 900_000 }, () => {
   test('ends after an upgrade, and the former primary becomes the standby', requiresBtrfs, async () => {
-    const oldRelease = { version: '0.6.0', program: await buildPreviousRelease('0.6.0') };
+    const oldRelease = { version: '0.7.0', program: await buildPreviousRelease('0.7.0') };
     const newRelease = { version, program: resolve('dist/ruche.mjs') };
     const { swarm, runLab, install, featureLevel } = await startOldCluster(oldRelease, newRelease, 3, 0);
     const [gateway, primary, standby] = ['node1', 'node2', 'node3'];
@@ -65,7 +65,7 @@ describe('a failover that version 0.6.0 has begun', { ...withRelease('0.6.0'), t
     await runLab(oldRelease, 'start', primary);
     await expect.poll(copies, POLL).toEqual(['released', 'retired', 'synced']);
     await install(newRelease, primary);
-    await expect.poll(featureLevel, POLL).toBe(LEVEL_0_7);
+    await expect.poll(featureLevel, POLL).toBe(LEVEL_0_8);
     await expect.poll(standbyStatus, POLL).toMatchObject({ Hostname: primary, State: 'current' });
     expect((await tryRuche('status')).stdout).not.toContain('inconsistent');
   });

@@ -5,7 +5,7 @@ import { describe, expect, onTestFinished, test } from 'vitest';
 import { version } from '../../../src/cli/shared/version.ts';
 import type { ClusterVolumes } from '../../../src/contract/index.ts';
 import { labHostAddress } from '../../../src/lab/index.ts';
-import { LEVEL_0_7 } from '../../../src/model/index.ts';
+import { LEVEL_0_7, LEVEL_0_8 } from '../../../src/model/index.ts';
 import { commandsOn, requiresBtrfs } from '../../support/backups.ts';
 import { importImages } from '../../support/busybox.ts';
 import { succeed } from '../../support/command.ts';
@@ -47,6 +47,7 @@ describe('a stack of version 0.6.0 with the leftovers of a laptop', { ...withRel
     const directory = await mkdtemp(join(tmpdir(), 'ruche-e2e-upgrade-'));
     onTestFinished(() => rm(directory, { recursive: true, force: true }));
     const oldRelease = { version: '0.6.0', program: await buildPreviousRelease('0.6.0') };
+    const previousRelease = { version: '0.7.0', program: await buildPreviousRelease('0.7.0') };
     const newRelease = { version, program: resolve('dist/ruche.mjs') };
     const { swarm, runLab, install, featureLevel } = await startOldCluster(oldRelease, newRelease, 3, 0);
     let gateway = 'node1';
@@ -80,8 +81,10 @@ describe('a stack of version 0.6.0 with the leftovers of a laptop', { ...withRel
     const snapshot = await inProject(oldRelease, 'volume snapshot create --quiet shop_db');
 
     const tasks = await runningTaskIds(swarm);
+    for (const host of swarm.hosts) await install(previousRelease, host);
+    await expect.poll(featureLevel).toBe(LEVEL_0_7);
     for (const host of swarm.hosts) await install(newRelease, host);
-    await expect.poll(featureLevel, POLL).toBe(LEVEL_0_7);
+    await expect.poll(featureLevel, POLL).toBe(LEVEL_0_8);
     expect(await pages()).toEqual(['two', 'two', 'two']);
 
     await expect(inProject(newRelease, deploy)).rejects.toThrow('compose.override.yaml');

@@ -6,7 +6,7 @@ import { describe, expect, onTestFinished, test } from 'vitest';
 import { version } from '../../../src/cli/shared/version.ts';
 import type { ClusterVolumes } from '../../../src/contract/index.ts';
 import { labHostAddress } from '../../../src/lab/index.ts';
-import { LEVEL_0_7 } from '../../../src/model/index.ts';
+import { LEVEL_0_8 } from '../../../src/model/index.ts';
 import { commandsOn, requiresBtrfs } from '../../support/backups.ts';
 import { importImages } from '../../support/busybox.ts';
 import { succeed } from '../../support/command.ts';
@@ -69,11 +69,11 @@ function keepWriting(address: string) {
   };
 }
 
-describe('an application that version 0.6.0 has protected', { ...withRelease('0.6.0'), ...LONG }, () => {
+describe('an application that version 0.7.0 has protected', { ...withRelease('0.7.0'), ...LONG }, () => {
   test('keeps its standby, snapshots and variables in an upgrade under traffic', requiresBtrfs, async () => {
     const directory = await mkdtemp(join(tmpdir(), 'ruche-e2e-upgrade-'));
     onTestFinished(() => rm(directory, { recursive: true, force: true }));
-    const oldRelease = { version: '0.6.0', program: await buildPreviousRelease('0.6.0') };
+    const oldRelease = { version: '0.7.0', program: await buildPreviousRelease('0.7.0') };
     const newRelease = { version, program: resolve('dist/ruche.mjs') };
     const { swarm, runLab, install, featureLevel } = await startOldCluster(oldRelease, newRelease, 3, 0);
     let gateway = 'node1';
@@ -101,7 +101,7 @@ describe('an application that version 0.6.0 has protected', { ...withRelease('0.
     const writer = keepWriting(labHostAddress(swarm.lab, { name: gateway }));
     const tasks = await runningTaskIds(swarm);
     for (const host of swarm.hosts) await install(newRelease, host);
-    await expect.poll(featureLevel, POLL).toBe(LEVEL_0_7);
+    await expect.poll(featureLevel, POLL).toBe(LEVEL_0_8);
 
     // The deployment fails unless the cluster still has the variable.
     await ruche(deploy);

@@ -2,13 +2,12 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
-import { LEVEL_0_6, LEVEL_0_7 } from '../../../src/model/index.ts';
+import { LEVEL_0_7, LEVEL_0_8 } from '../../../src/model/index.ts';
 import { apiCallOk } from '../../support/api-call.ts';
 import { importBusybox } from '../../support/busybox.ts';
 import { succeed } from '../../support/command.ts';
 import { bundleWithChanges, NEXT_VERSION, type SourceChange } from '../../support/next-version.ts';
 import { buildPreviousRelease, withRelease } from '../../support/previous-release.ts';
-import { hasCrun } from '../../support/runtimes.ts';
 import { Traffic } from '../../support/traffic/traffic.ts';
 import { type Release, runningTaskIds, startOldCluster } from '../../support/upgrade-lab.ts';
 
@@ -17,7 +16,7 @@ const newLabel: SourceChange = {
   file: /\/labels\/registry\.ts$/,
   from: 'export const labelRegistry = {',
   to: `export const labelRegistry = {
-    '${NEW_LABEL}': { scope: 'service', type: booleanType, level: ${LEVEL_0_7}, privilege: 'none' },`,
+    '${NEW_LABEL}': { scope: 'service', type: booleanType, level: ${LEVEL_0_8}, privilege: 'none' },`,
 };
 
 /** Each start of the task appends a line to its volume, so the file shows both lost data and needless restarts. */
@@ -38,10 +37,10 @@ let directory: string;
 let oldRelease: Release;
 let newRelease: Release;
 
-describe('an upgrade from the real version 0.6.0', withRelease('0.6.0'), () => {
+describe('an upgrade from the real version 0.7.0', withRelease('0.7.0'), () => {
   beforeAll(async () => {
     directory = await mkdtemp(join(tmpdir(), 'ruche-e2e-upgrade-'));
-    oldRelease = { version: '0.6.0', program: await buildPreviousRelease('0.6.0') };
+    oldRelease = { version: '0.7.0', program: await buildPreviousRelease('0.7.0') };
     newRelease = { version: NEXT_VERSION, program: join(directory, 'ruche.mjs') };
     await bundleWithChanges(newRelease.program, [newLabel]);
   }, 700_000);
@@ -73,22 +72,22 @@ describe('an upgrade from the real version 0.6.0', withRelease('0.6.0'), () => {
       await dockerOk('node1', 'service rm crash');
     };
 
-    expect(await ruche('cluster', 'hold')).toContain('Nodes can return to Ruche 0.6');
+    expect(await ruche('cluster', 'hold')).toContain('Nodes can return to Ruche 0.7');
     // The worker comes first, so that a new agent reports to old managers.
     for (const host of swarm.hosts.toReversed()) {
       await install(newRelease, host);
       await expectExplainedCrashes();
     }
-    expect(await featureLevel()).toBe(LEVEL_0_6);
+    expect(await featureLevel()).toBe(LEVEL_0_7);
     for (const host of swarm.hosts) await install(oldRelease, host);
 
     await ruche('cluster', 'release');
     for (const host of swarm.managers) await install(newRelease, host);
     await expectExplainedCrashes();
     const useNewLabel = `service update -d --label-add ${NEW_LABEL}=true served`;
-    expect((await docker('node1', useNewLabel)).stderr).toContain('uses Ruche 0.7 or later: upgrade node4 (0.6.0)');
+    expect((await docker('node1', useNewLabel)).stderr).toContain('uses Ruche 0.8 or later: upgrade node4 (0.7.0)');
     await install(newRelease, 'node4');
-    await expect.poll(featureLevel).toBe(LEVEL_0_7);
+    await expect.poll(featureLevel).toBe(LEVEL_0_8);
     await dockerOk('node1', useNewLabel);
     await expectExplainedCrashes();
 
@@ -132,13 +131,13 @@ describe('an upgrade from the real version 0.6.0', withRelease('0.6.0'), () => {
     expect(await currentHost()).toBe(target);
 
     await install(newRelease, source);
-    await expect.poll(featureLevel).toBe(LEVEL_0_7);
+    await expect.poll(featureLevel).toBe(LEVEL_0_8);
     await deploy(newRelease, 'last');
     expect(await starts()).toEqual(['first', 'mixed', 'mixed', 'last']);
   });
 
-  test('can enter, pause and stop a container that version 0.6.0 has started', async () => {
-    const { swarm, ruche, dockerOk, install, featureLevel } = await startOldCluster(oldRelease, newRelease, 1, 0);
+  test('can enter, pause and stop a container that version 0.7.0 has started', async () => {
+    const { swarm, dockerOk, install, featureLevel } = await startOldCluster(oldRelease, newRelease, 1, 0);
     await importBusybox({ socket: swarm.socketOf('node1') });
     const docker = (line: string) => dockerOk('node1', line);
     const startTask = async (name: string) => {
@@ -149,16 +148,11 @@ describe('an upgrade from the real version 0.6.0', withRelease('0.6.0'), () => {
     const inspect = (container: string, field: string) => docker(`inspect -f {{.${field}}} ${container}`);
     const old = await startTask('old');
     const pid = await inspect(old, 'State.Pid');
+    const runtime = await inspect(old, 'HostConfig.Runtime');
 
-    await ruche('cluster', 'hold');
     await install(newRelease, 'node1');
-    // The node can still return to a version that knows only runc.
-    expect(await inspect(await startTask('held'), 'HostConfig.Runtime')).toBe('runc');
-    await ruche('cluster', 'release');
-    await expect.poll(featureLevel).toBe(LEVEL_0_7);
-    expect(await inspect(await startTask('new'), 'HostConfig.Runtime')).toBe(hasCrun ? 'crun' : 'runc');
-
-    expect([await inspect(old, 'State.Pid'), await inspect(old, 'HostConfig.Runtime')]).toEqual([pid, 'runc']);
+    await expect.poll(featureLevel).toBe(LEVEL_0_8);
+    expect([await inspect(old, 'State.Pid'), await inspect(old, 'HostConfig.Runtime')]).toEqual([pid, runtime]);
     expect(await docker(`exec ${old} echo inside`)).toBe('inside');
     await docker(`pause ${old}`);
     expect(await inspect(old, 'State.Status')).toBe('paused');

@@ -20,7 +20,7 @@ import {
 import { RELEASES } from '../../support/releases.ts';
 import { OPERATION_TIMEOUT_MS } from '../../support/timing.ts';
 
-const RELEASE = '0.6.0';
+const RELEASE = '0.7.0';
 const POLL = { timeout: OPERATION_TIMEOUT_MS, interval: 1_000 };
 const STATUS = 'ruche status || true';
 const contents = await readDiskContents(join(RELEASES, RELEASE));

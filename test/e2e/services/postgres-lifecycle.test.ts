@@ -68,7 +68,7 @@ function startWriter(swarm: LabSwarm, database: string) {
   };
 }
 
-describe('PostgreSQL under writes', withRelease('0.6.0'), () => {
+describe('PostgreSQL under writes', withRelease('0.7.0'), () => {
   test('keeps every committed row through an upgrade, a rename, a removal, a drain and a move', {
     ...requiresPostgres,
     timeout: 1_200_000,
@@ -79,7 +79,7 @@ describe('PostgreSQL under writes', withRelease('0.6.0'), () => {
       await rm(directory, { recursive: true });
     }, WAIT_MS);
     const up = ['lab', 'up', '--lab', LAB, '--managers', '1', '--workers', '2'];
-    const oldRelease = await buildPreviousRelease('0.6.0');
+    const oldRelease = await buildPreviousRelease('0.7.0');
     await succeed(nodeOf(oldRelease), [oldRelease, ...up], { timeoutMs: WAIT_MS });
     const swarm = await LabSwarm.attach(LAB);
     const { ruche, docker, runningTask } = commandsOn(() => swarm.socketOf('node1'));

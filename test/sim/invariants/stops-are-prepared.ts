@@ -1,4 +1,4 @@
-import { hasFeatureLevel, hasHttpRoutes, LEVEL_0_7, type Task } from '../../../src/model/index.ts';
+import { hasHttpRoutes, type Task } from '../../../src/model/index.ts';
 import type { View } from '../../../src/store/index.ts';
 import { imageKindOf } from '../world/images.ts';
 import type { Invariant } from './invariant.ts';
@@ -10,7 +10,6 @@ export const stopsArePrepared: Invariant = {
     'an update stops a running task first only after the new image has arrived, and requests wait for the new task',
   observe: (world) => ({
     onCommit: ({ changes }, view) => {
-      if (!hasFeatureLevel(view, LEVEL_0_7)) return;
       const stopped = changes.flatMap(({ table, before, after }) =>
         table === 'task' && before?.DesiredState === 'running' && after?.DesiredState === 'shutdown' ? after : [],
       );

@@ -106,7 +106,7 @@ export async function clusterWithRoot(now: Instant, customRoot?: KeyedCertificat
       WorkerJoinToken: 'worker',
       ManagerJoinToken: 'manager',
       Epoch: 1,
-      FeatureLevel: 5,
+      FeatureLevel: 6,
     },
   };
 }

@@ -138,7 +138,7 @@ export function clusterObject(spec: Partial<SwarmSpec> = {}): Cluster {
       WorkerJoinToken: '',
       ManagerJoinToken: '',
       Epoch: 1,
-      FeatureLevel: 5,
+      FeatureLevel: 6,
     },
   };
 }

@@ -1,6 +1,6 @@
 /** Starts, describes and cancels restarts and restores. Rotations start in `../rotation`. */
 
-import { assert, type Instant } from '../../../base/index.ts';
+import type { Instant } from '../../../base/index.ts';
 import type { OperationStatus, RequestOf } from '../../../contract/index.ts';
 import {
   cancelDeployment,
@@ -11,13 +11,11 @@ import {
   type OperationRequest,
   operationsInProgress,
   restartMembers,
-  serviceRestart,
   submitOperation,
   visibleView,
 } from '../../../control/index.ts';
-import { hasFeatureLevel, LEVEL_0_7, nameOf, type StackOperation, stackOperationId } from '../../../model/index.ts';
+import { nameOf, type StackOperation, stackOperationId } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
-import { commitWrite } from '../../access/commit-write.ts';
 import { authorizeCancellation, authorizeRestart, maySeeOperation } from '../../access/operation-rules.ts';
 import { invalid } from '../../http/errors.ts';
 import type { Exchange } from '../../http/exchange.ts';
@@ -94,16 +92,6 @@ async function restart(ports: ApiPorts, exchange: Exchange, body: RequestOf<'POS
   const view = await consistentView(swarm, exchange.signal);
   const now = requireManager(swarm).storeNow();
   const request = plan(view, now);
-  // Managers of version 0.6 cannot store an operation, but the restart of one service needs none.
-  const isDirect = members.length === 1 && !hasFeatureLevel(view, LEVEL_0_7);
-  if (isDirect && !body.DryRun) {
-    await commitWrite(ports, exchange, 'the service', (latest, context) => {
-      const [member] = plan(latest, context.now).members;
-      assert(member !== undefined, 'a restart has a service');
-      return serviceRestart(latest, member.service, context, { repeats: body.Repeats === true });
-    });
-    return { Restarts: describePlan() };
-  }
   if (!body.DryRun) {
     const Operation = await startOperation(ports, exchange, plan, body.TimeoutSeconds);
     return { Operation, Restarts: describePlan() };

@@ -30,7 +30,6 @@ import {
   describeUnverified,
   describeVolumes,
   isSetAside,
-  LEVEL_0_7,
   nameOf,
   newestCopy,
   quoteCommand,
@@ -39,7 +38,7 @@ import {
   type VolumeRecord,
   type VolumeStep,
 } from '../../../model/index.ts';
-import { requireFeature, type View } from '../../../store/index.ts';
+import type { View } from '../../../store/index.ts';
 import { denied } from '../../http/errors.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { commit, consistentView, requireManager } from '../../manager/manager-access.ts';
@@ -149,7 +148,6 @@ export async function restoreStack(
   if (DryRun) return plan;
 
   const steps = restores.map(({ step }) => step);
-  if (steps.length > 0) requireFeature(view, { name: 'restoring the data of a removed stack', level: LEVEL_0_7 });
   for (let isComplete = false; !isComplete;)
     await commit(swarm, exchange.signal, 'the stack', (latest, now) => {
       const write = nextWrite(latest, now);

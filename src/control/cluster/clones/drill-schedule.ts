@@ -4,9 +4,7 @@ import {
   type Clone,
   type CronSchedule,
   clockOffsetMs,
-  hasFeatureLevel,
   isRehearsal,
-  LEVEL_0_7,
   labelValue,
   nextOccurrence,
   type Service,
@@ -93,7 +91,7 @@ export function drillScheduleLoop(): Loop {
 function decide(view: View, stack: string, { now, random }: LoopContext): Decision {
   const state = drillStateOf(view, stack);
   const startAt = nextStartOf(view, stack, state);
-  if (startAt === undefined || state.running !== undefined || !hasFeatureLevel(view, LEVEL_0_7)) return settled;
+  if (startAt === undefined || state.running !== undefined) return settled;
   // A step of the wall clock moves the schedule.
   if (now < startAt) return { transactions: [], recheckAt: Math.min(startAt, now + RETRY_MS) };
 

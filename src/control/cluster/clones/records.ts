@@ -8,11 +8,10 @@ import {
   cloneId,
   cloneStackName,
   isCloneOutcome,
-  LEVEL_0_7,
   parentStackOf,
   stackOfClone,
 } from '../../../model/index.ts';
-import { requireFeature, type Transaction, type View } from '../../../store/index.ts';
+import type { Transaction, View } from '../../../store/index.ts';
 import { initialMeta } from '../../runtime/write-context.ts';
 import { putIfUnchanged } from '../../runtime/writes.ts';
 import { cloneImpossible } from './errors.ts';
@@ -53,10 +52,9 @@ export interface CloneRequest {
   readonly hasLease: boolean;
 }
 
-/** @throws {RucheError} `clone-impossible` at the limit of the stack, or `feature-unavailable` */
+/** @throws {RucheError} `clone-impossible` at the limit of the stack */
 export function cloneCreation(view: View, request: CloneRequest, now: Instant): Transaction {
   const { spec: Spec, planned, obstacle, principal, hasLease } = request;
-  requireFeature(view, { name: 'a clone of a stack', level: LEVEL_0_7 });
   if (clonesOf(view, Spec.Stack).filter(isActive).length >= MAX_ACTIVE_CLONES)
     throw cloneImpossible(`${Spec.Stack} already has ${MAX_ACTIVE_CLONES} clones; wait until one of them has ended`);
   const Snapshots = planned?.plan.Stages.flatMap((stage) => stage.Snapshots) ?? [];

@@ -18,13 +18,13 @@ function mail(image: string, Labels = {}) {
   return { ...entry, Spec: { ...entry.Spec, EndpointSpec, Labels: { ...entry.Spec?.Labels, ...Labels } } };
 }
 
-/** Returns a cluster that has deployed a mail server before it was upgraded. */
+/** Returns a cluster that has opened a state of version 0.6 with a mail server. */
 function upgraded(address: string): StackWorld {
   const world = new StackWorld();
-  world.setFeatureLevel(LEVEL_0_7 - 1);
   world.deploy([mail('mail:1')]);
+  world.setFeatureLevel(LEVEL_0_7 - 1);
   const Ranges: NodeRange[] = [{ Kind: 'address', Prefix: address, Interface: 'eth0' }];
-  const Ruche = { Version: '0.7.0', OldestLevel: LEVEL_0_7 - 1, NewestLevel: LEVEL_0_7 };
+  const Ruche = { Version: '0.7.0', OldestLevel: LEVEL_0_7, NewestLevel: LEVEL_0_7 };
   world.addNodes(1, { role: 'manager' });
   for (const { ID } of world.view.list('node'))
     world.changeNode(ID, (node) => ({ ...node, Description: { ...node.Description, Internal: { Ranges, Ruche } } }));

@@ -116,5 +116,5 @@ test('raises the level of version 0.5 although it is held, and no node has repor
   world.setFeatureLevel(4);
   world.changeLeader();
   world.run(0);
-  expect(levelOf(world)).toEqual([OLD, '0.6.0']);
+  expect(levelOf(world)).toEqual([OLD, '0.7.0']);
 });

@@ -2,7 +2,6 @@ import {
   type Cluster,
   featureLevels,
   isFeatureLevelHeld,
-  LEVEL_0_7,
   type Node,
   type NodeId,
   type RucheVersion,
@@ -67,7 +66,7 @@ export function featureLevelLoop(): Loop {
     reconcile(view, { work = { objectsLeft: MAX_OBJECTS_PER_PASS } }) {
       const cluster = view.cluster();
       if (cluster !== undefined && cluster.Internal.FeatureLevel < featureLevels.OldestLevel)
-        return [raiseToOldest(cluster)];
+        return [raiseToOldest(view, cluster)];
       if (isStarting) for (const { ID } of view.list('node')) marked.add(ID);
       isStarting = false;
       for (const id of marked) {
@@ -95,9 +94,11 @@ function affectsLevel({ table, before, after }: Changed): boolean {
   );
 }
 
-function raiseToOldest(cluster: Cluster): Transaction {
+/** Such a state is older than the defaults of version 0.7, so it keeps what they would take away. */
+function raiseToOldest(view: View, cluster: Cluster): Transaction {
   const FeatureLevel = featureLevels.OldestLevel;
-  const Internal = { ...cluster.Internal, FeatureLevel, FeatureVersion: `${releaseOfLevel[FeatureLevel]}.0` };
+  const FeatureVersion = `${releaseOfLevel[FeatureLevel]}.0`;
+  const Internal = { ...cluster.Internal, FeatureLevel, FeatureVersion, InheritedAccess: findInheritedAccess(view) };
   return putIfUnchanged('cluster', { ...cluster, Internal });
 }
 
@@ -107,12 +108,10 @@ function raise(view: View, cluster: Cluster, FeatureLevel: number, managers: rea
   const versions = managerNodes.map(({ Description }) => rucheVersionOf(Description));
   const FeatureVersion =
     versions.find(({ NewestLevel }) => NewestLevel === FeatureLevel)?.Version ?? versions[0]?.Version;
-  const getsNewDefaults = cluster.Internal.FeatureLevel < LEVEL_0_7 && FeatureLevel >= LEVEL_0_7;
   const Internal = {
     ...cluster.Internal,
     FeatureLevel,
     ...(FeatureVersion !== undefined && { FeatureVersion }),
-    ...(getsNewDefaults && { InheritedAccess: findInheritedAccess(view) }),
   };
   const preconditions = [unchanged('cluster', cluster), ...managerNodes.map((node) => unchanged('node', node))];
   return { preconditions, changes: [{ kind: 'put', table: 'cluster', object: { ...cluster, Internal } }] };

@@ -11,9 +11,7 @@ import {
   type Explanation,
   findDataObstacle,
   formatServer,
-  hasFeatureLevel,
   hasFilesBeforeUpgrade,
-  LEVEL_0_7,
   labelValue,
   type NodeId,
   nameOf,
@@ -101,7 +99,7 @@ export function rejectFilesBeforeUpgrade(
 export function restoredDatabases(view: View, Spec: VolumeOperation['Spec']): RestoredDatabase[] {
   const deployment = view.get('stack', stackId(Spec.Stack ?? ''))?.Deployment;
   const returnsWithImage = deployment?.Data !== undefined && deployment.Phase !== 'ended';
-  if (returnsWithImage || !hasFeatureLevel(view, LEVEL_0_7)) return [];
+  if (returnsWithImage) return [];
   const serviceIds = new Set(Spec.MovedSlots.map(({ ServiceID }) => ServiceID));
   const services = [...serviceIds].flatMap((id) => view.get('service', id) ?? []);
   return services.flatMap((service) => {

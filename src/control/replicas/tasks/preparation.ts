@@ -7,14 +7,12 @@
 import { formatMs, type Instant, unreachable } from '../../../base/index.ts';
 import {
   equalCanonical,
-  hasFeatureLevel,
   hasHttpRoutes,
   hasOneReplica,
   isAwaitedReplacement,
   isJob,
   isSameImage,
   isSoleDatabase,
-  LEVEL_0_7,
   type NodeId,
   overlapsOnlyIfListening,
   type Preparation,
@@ -82,8 +80,7 @@ export function prepareReplacement(
 }
 
 function needsPreparation(view: View, service: Service, task: Task): boolean {
-  if (!hasFeatureLevel(view, LEVEL_0_7) || isJob(service.Spec) || !isLive(task) || !isKnownToRun(view, task))
-    return false;
+  if (isJob(service.Spec) || !isLive(task) || !isKnownToRun(view, task)) return false;
   if (needsExamination(view, service)) return true;
   return !staysOnItsNode(view, task) || lacksDownloads(view, task, specVersionOfSlot(service, task.Slot));
 }
@@ -149,7 +146,7 @@ export function asUnprepared(replacement: Task, { nodeId, error }: PreparationFa
  * @param replaced The tasks that stop for it. A service without a route is awaited only if one of them can have clients.
  */
 export function letsRequestsWait(view: View, service: Service, replaced: readonly Task[] = []): boolean {
-  if (isJob(service.Spec) || !hasFeatureLevel(view, LEVEL_0_7)) return false;
+  if (isJob(service.Spec)) return false;
   if (hasHttpRoutes(service.Spec.Labels)) return true;
   return isBehindRoutes(view, service) && mayHaveClients(view, service, replaced);
 }

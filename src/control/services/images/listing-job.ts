@@ -1,8 +1,6 @@
 import {
-  hasFeatureLevel,
   type ImagePin,
   imageReferenceOf,
-  LEVEL_0_7,
   pinDigest,
   pinnedReference,
   type Service,
@@ -37,7 +35,7 @@ export function imageListingJob(resolver: Pick<ImageResolver, 'resolve'>): Leade
     input(view, id) {
       const service = view.get('service', id);
       const Digest = service && unlistedDigestOf(service);
-      if (service === undefined || Digest === undefined || !hasFeatureLevel(view, LEVEL_0_7)) return undefined;
+      if (service === undefined || Digest === undefined) return undefined;
       const { Spec, Internal } = service;
       return {
         reference: pinnedReference(imageReferenceOf(Spec), { Source: 'registry', Digest }, undefined),

@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { settledWorld } from '../../../../test/support/control/settled.ts';
 import { globalWeb, toImage, toImageWith, web } from '../../../../test/support/control/specs.ts';
 import { World } from '../../../../test/support/control/world.ts';
-import { isAwaitedReplacement, LEVEL_0_6, type ServiceId, type ServiceSpec } from '../../../model/index.ts';
+import { isAwaitedReplacement, type ServiceId, type ServiceSpec } from '../../../model/index.ts';
 import { describePreparation } from '../../replicas/state/index.ts';
 import { describeFailedUpdate } from './failure.ts';
 
@@ -124,15 +124,6 @@ test('the replacement goes to the node that was prepared, and the preparation of
   });
   world.run(20);
   expect(world.assignedTask(ID).NodeID).toBe(prepared);
-});
-
-test('a cluster with nodes of version 0.6 stores no preparation', () => {
-  const { world, ID } = running(web(1, { Labels: ROUTE }));
-  world.setFeatureLevel(LEVEL_0_6);
-  world.updateService(ID, toImage('web:2'));
-  world.run(30);
-  expect(world.service(ID).UpdateStatus?.State).toBe('completed');
-  expect(world.tasks(ID).filter(({ Internal }) => Internal.Preparation ?? Internal.IsPlanned)).toEqual([]);
 });
 
 describe('a drain', () => {

@@ -2,12 +2,9 @@ import {
   describeExposure,
   type ExposedPort,
   exposedPorts,
-  hasFeatureLevel,
-  LEVEL_0_7,
   labelValue,
   type ServiceSpec,
 } from '../../../model/index.ts';
-import type { View } from '../../../store/index.ts';
 import { controlError } from '../../errors.ts';
 
 /**
@@ -17,9 +14,7 @@ import { controlError } from '../../errors.ts';
  *
  * @throws {RucheError} `port-bypasses-route`
  */
-export function checkRouteGuards(view: View, spec: ServiceSpec, before: ServiceSpec | undefined): void {
-  // Below this level, the label that ends the refusal cannot be stored.
-  if (!hasFeatureLevel(view, LEVEL_0_7)) return;
+export function checkRouteGuards(spec: ServiceSpec, before: ServiceSpec | undefined): void {
   const keyOf = ({ port }: ExposedPort) => `${port.PublishedPort ?? 0} ${port.TargetPort}`;
   const existing = new Set(bypassesOf(before ?? {}).map(keyOf));
   const added = bypassesOf(spec).find((bypass) => !existing.has(keyOf(bypass)));

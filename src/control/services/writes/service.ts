@@ -355,7 +355,7 @@ function resolveSpec(
   for (const [table, references] of referencesOf(spec))
     checkReferencesExist(table, references, ({ id, name }) => view.get(table, id)?.Spec.Name === name);
   checkPorts(view, spec, serviceId);
-  if (!isAccepted && !isRollback) checkRouteGuards(view, spec, view.get('service', serviceId ?? '')?.Spec);
+  if (!isAccepted && !isRollback) checkRouteGuards(spec, view.get('service', serviceId ?? '')?.Spec);
   const ingressConflict =
     findProxyPortConflict(view, spec) ?? findHostConflict(view, spec, serviceId, routeOwners !== undefined);
   if (ingressConflict !== undefined) throw ingressConflict;

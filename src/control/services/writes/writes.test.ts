@@ -6,7 +6,7 @@ import { setFeatureLevel } from '../../../../test/support/store/feature-level.ts
 import { cluster, put, write } from '../../../../test/support/store/fixtures.ts';
 import {
   type ContainerSpec,
-  LEVEL_0_6,
+  LEVEL_0_7,
   type NetworkSpec,
   type ServiceSpec,
   VXLAN_OPTION,
@@ -82,7 +82,7 @@ test('creates a network, a secret and a service that uses them in one staged pas
 
 test('the removal of the ingress network fails if a service has joined it since the decision', () => {
   const { store, context, apply, create } = setUp();
-  write(store, [setFeatureLevel(store, LEVEL_0_6)]);
+  write(store, [setFeatureLevel(store, LEVEL_0_7)]);
   const ingress = networkCreation(store, { Name: 'ingress', Ingress: true }, context);
   apply(ingress.transaction);
   const removal = unusedNetworkRemoval(store, store.get('network', ingress.id) ?? expect.unreachable(), context.now);

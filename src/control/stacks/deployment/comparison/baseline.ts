@@ -5,10 +5,8 @@ import {
   type EntryPoint,
   type EntryPointBaseline,
   equalCanonical,
-  hasFeatureLevel,
   httpRoutes,
   isJob,
-  LEVEL_0_7,
   labelValue,
   MIN_ERRORS,
   probesOf,
@@ -185,13 +183,13 @@ function workingRequests({ response, requests }: EntryPointExamination): string[
 }
 
 /** Returns the rule for the successor of a task that listens, if it has no entry point that requires more. */
-export function listenerRuleOf(view: View, { live, desired }: ServiceChange): ReleaseCheck['Listener'] {
+export function listenerRuleOf({ live, desired }: ServiceChange): ReleaseCheck['Listener'] {
   if (live === undefined || desired === undefined || usesHostNetwork(desired.Spec)) return undefined;
   // A task with a route is never ready before it listens on the route's port.
   if (httpRoutes(desired.Spec.Labels).length > 0) return undefined;
   if (equalCanonical(commandOf(live.Spec), commandOf(desired.Spec))) return 'if-exposed';
   // Another command usually has other options for the same server, but it can also start a worker.
-  return hasFeatureLevel(view, LEVEL_0_7) ? 'briefly' : undefined;
+  return 'briefly';
 }
 
 /**
@@ -200,13 +198,12 @@ export function listenerRuleOf(view: View, { live, desired }: ServiceChange): Re
  * @param inherited The port that a failed release, which is still in place, had to keep open.
  */
 export function requiredDatabasePort(
-  view: View,
   { desired, startsTasks }: ServiceChange,
   running: ServiceExamination | undefined,
   inherited: number | undefined,
 ): number | undefined {
   const port = desired && databasePortOf(desired.Spec);
-  if (port === undefined || !hasFeatureLevel(view, LEVEL_0_7)) return undefined;
+  if (port === undefined) return undefined;
   return port === inherited || (startsTasks && running?.task?.openPorts.includes(port)) ? port : undefined;
 }
 

@@ -12,12 +12,10 @@ import {
   describeVolumes,
   desiredReplicas,
   type Explanation,
-  hasFeatureLevel,
   isFailedCheckReason,
   isJob,
   isScheduled,
   joinAdvice,
-  LEVEL_0_7,
   type OperationSpec,
   orRun,
   type PreReleaseSnapshot,
@@ -112,10 +110,6 @@ export function failDeployment(view: View, failed: StoredStack, failure: Deploym
     const note = `The stack was not rolled back, because a new image of ${names} has already run with its volumes, and the older image may not be able to read the data.`;
     return stopDeployment(explained, failure, advise`${note} ${describeManualRollback(view, stack)}`);
   }
-
-  // Nodes of version 0.6 cannot compare a volume with its snapshot.
-  if (Data?.OnlyCompares && !hasFeatureLevel(view, LEVEL_0_7))
-    return stopDeployment(explained, failure, describeChangedData(view, stack, Data, 'may have changed'));
 
   const jobs = changes.filter(({ name, live }) => wasWritten(name) && isJob(live?.Spec ?? {}));
   const Rollback = changes.map((change) => {

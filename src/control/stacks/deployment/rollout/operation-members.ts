@@ -66,7 +66,7 @@ export function writeMember(view: View, stack: StoredStack, write: MemberWrite, 
     const spec = entry.Action === 'update' ? desired.Spec : specFor(live, desired, 1);
     // A server that has exited with code 0 on the new content looks like a one-shot service, but the rotation has run it.
     const { transaction } = updateWithoutRun(view, live, spec, context, live.Internal.SkippedRun !== undefined);
-    return withService(transaction, (service) => withReleaseCheck(service, rollbackCheckOf(view, stack, spec)));
+    return withService(transaction, (service) => withReleaseCheck(service, rollbackCheckOf(stack, spec)));
   }
   const { transaction } =
     entry.Action === 'update'

@@ -8,8 +8,6 @@ import {
   advise,
   type Explanation,
   equalCanonical,
-  hasFeatureLevel,
-  LEVEL_0_7,
   type ReleaseCheck,
   type Service,
   type ServiceProgress,
@@ -41,11 +39,11 @@ export function withReleaseCheck(service: Service, check: ReleaseCheck | undefin
  * Returns the check for the tasks of a rollback. Requests that wait for a server must not continue before it listens, but
  * this check passes after a while in any case, so it cannot fail the rollback.
  */
-export function rollbackCheckOf(view: View, stack: StoredStack, spec: ServiceSpec): ReleaseCheck | undefined {
+export function rollbackCheckOf(stack: StoredStack, spec: ServiceSpec): ReleaseCheck | undefined {
   const baseline = stack.Deployment.Services.find(({ Name }) => Name === spec.Name)?.Baseline;
   const { Listener, Ports } = readinessCheckOf(baseline, spec, []) ?? {};
   const wasListening = Listener !== undefined || Ports !== undefined;
-  return wasListening && hasFeatureLevel(view, LEVEL_0_7) ? { Listener: 'briefly' } : undefined;
+  return wasListening ? { Listener: 'briefly' } : undefined;
 }
 
 /**

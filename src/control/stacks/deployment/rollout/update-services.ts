@@ -194,7 +194,7 @@ export class RolloutStep {
     const restarts = entry.Action === 'restart';
     const specs = Array.from(this.#state.desired.values(), ({ Spec }) => Spec);
     const check = isRollback
-      ? rollbackCheckOf(view, stack, desired.Spec)
+      ? rollbackCheckOf(stack, desired.Spec)
       : readinessCheckOf(entry.Baseline, desired.Spec, specs);
     const request = {
       live: live.get(entry.Name),

@@ -3,12 +3,9 @@ import {
   blocksIpv6Clients,
   dataPathAddressOf,
   describeIpv6Choice,
-  hasFeatureLevel,
   IPV6_LABEL,
-  LEVEL_0_7,
   type Node,
   portsOnAllAddresses,
-  type RevisionService,
 } from '../../../../../model/index.ts';
 import { type Finding, refusal, warning } from '../../../../runtime/write-context.ts';
 import { nameOfSpec } from '../../revisions/lookup.ts';
@@ -16,9 +13,6 @@ import { type ProposedRevision, withFindings } from '../proposed-revision.ts';
 
 export function withIpv6Choice(proposed: ProposedRevision): ProposedRevision {
   const { view, content, kept } = proposed;
-  // Below this level, all ports serve IPv6 clients, and the label that a port on "[::]" gets cannot be stored.
-  if (!hasFeatureLevel(view, LEVEL_0_7))
-    return { ...proposed, content: { ...content, Services: content.Services.map(withoutIpv6Request) } };
   const undecided = content.Services.map(({ Spec }) => Spec).filter(
     (spec) =>
       spec.Labels?.[IPV6_LABEL] === undefined && portsOnAllAddresses(spec).length > 0 && !kept?.has(nameOfSpec(spec)),
@@ -37,9 +31,4 @@ export function withIpv6Choice(proposed: ProposedRevision): ProposedRevision {
 
 function hasIpv6({ Description }: Node): boolean {
   return Description?.Internal?.Ranges?.some(({ Kind, Prefix }) => Kind === 'address' && Prefix.includes(':')) ?? false;
-}
-
-function withoutIpv6Request(service: RevisionService): RevisionService {
-  const { [IPV6_LABEL]: choice, ...Labels } = service.Spec.Labels ?? {};
-  return choice === 'true' ? { ...service, Spec: { ...service.Spec, Labels } } : service;
 }

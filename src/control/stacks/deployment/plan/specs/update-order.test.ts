@@ -6,7 +6,6 @@ import { stackRequestOf } from '../../../../../compose/index.ts';
 import {
   drainPolicy,
   isExclusive,
-  LEVEL_0_6,
   mayReplaceTogether,
   OVERLAP_LABEL,
   type ServiceSpec,
@@ -34,6 +33,13 @@ function requestOf(app: object) {
   return [Services, rest] as const;
 }
 
+/** Returns a request that does not say which of its settings are defaults. It gets the specs that version 0.6 stored. */
+function oldRequestOf(app: object): ReturnType<typeof requestOf> {
+  const [services, rest] = requestOf(app);
+  const written = services.map(({ DefaultOrders: _orders, HasDefaultParallelism: _parallelism, ...others }) => others);
+  return [written, rest] as const;
+}
+
 /** Runs a change to its end, and returns the largest number of tasks that ran at once. */
 function mostTasksDuring(world: StackWorld, change: () => void): number {
   change();
@@ -46,11 +52,11 @@ function mostTasksDuring(world: StackWorld, change: () => void): number {
 }
 
 describe('a service without a written order', () => {
-  function running(options: object, ports: number[], level?: number) {
-    const world = new StackWorld(undefined, level);
+  function running(options: object, ports: number[], request = requestOf) {
+    const world = new StackWorld();
     world.createNetwork({ Name: 'ingress', Ingress: true });
     for (const image of ['app:1', 'app:2']) world.agents.setBehavior(image, { ports });
-    world.deploy(...requestOf({ image: 'app:1', ...options }));
+    world.deploy(...request({ image: 'app:1', ...options }));
     return world;
   }
 
@@ -88,8 +94,7 @@ describe('a service without a written order', () => {
   });
 
   test('a service of version 0.6 stays as it is, and stops first from its next change', () => {
-    const world = running({}, [], LEVEL_0_6);
-    world.setFeatureLevel(LEVEL_0_6 + 1);
+    const world = running({}, [], oldRequestOf);
     const { Spec } = world.named('app');
     world.deploy(...requestOf({ image: 'app:1' }));
     expect(world.named('app').Spec).toEqual(Spec);
@@ -113,10 +118,9 @@ describe('the strategy of an update', () => {
   });
 
   test('a service of version 0.6 stays as it is until its next change', () => {
-    const world = new StackWorld(undefined, LEVEL_0_6);
+    const world = new StackWorld();
     const deploy = (image: string) => world.deploy(...requestOf({ image, scale: 3 }));
-    deploy('app:1');
-    world.setFeatureLevel(LEVEL_0_6 + 1);
+    world.deploy(...oldRequestOf({ image: 'app:1', scale: 3 }));
     const { Spec } = world.named('app');
     deploy('app:1');
     expect(world.named('app').Spec).toEqual(Spec);
@@ -203,11 +207,9 @@ describe('start-first with data', () => {
 
   test('an order that version 0.6 has overridden needs a confirmation', () => {
     const world = cluster();
-    world.setFeatureLevel(LEVEL_0_6);
-    const { notes } = world.start(...requestOf(withData('app:1', startFirst)));
+    const { notes } = world.start(...oldRequestOf(withData('app:1', startFirst)));
     expect(notes.map(({ message }) => message).join()).toContain('although the order is start-first');
     world.finish();
-    world.setFeatureLevel(LEVEL_0_6 + 1);
     expect(findingsOf(world, withData('app:3', startFirst), plainImage)).toEqual([
       expect.stringMatching(/^refusal: .*has always stopped first.*ruche.update.overlap: always/),
     ]);

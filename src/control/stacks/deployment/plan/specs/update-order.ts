@@ -4,11 +4,9 @@ import {
   autoscalePolicy,
   type DatabaseName,
   desiredReplicas,
-  hasFeatureLevel,
   hasNoEntryPoint,
   isExclusive,
   isJob,
-  LEVEL_0_7,
   mayHaveOverriddenOrder,
   mayReplaceTogether,
   OVERLAP_LABEL,
@@ -51,7 +49,7 @@ export function withWrittenOrders(
     if (written.length === 0) return service;
 
     // Without `DefaultOrders`, a client has not said that its user wants an overlap.
-    if (DefaultOrders === undefined || !hasFeatureLevel(view, LEVEL_0_7)) {
+    if (DefaultOrders === undefined) {
       if (written.some((key) => service.Spec[key]?.Order !== 'start-first')) findings.push(overrideNote(name));
       return service;
     }
@@ -67,7 +65,6 @@ export function withWrittenOrders(
  */
 export function withDefaultOverlap(proposed: ProposedRevision, { sent }: DeployRequest): ProposedRevision {
   const { view, stack, content } = proposed;
-  if (!hasFeatureLevel(view, LEVEL_0_7)) return proposed;
   const liveServices = servicesOfStack(view, stack);
   const defaults = new Map(sent.Services?.map(({ Spec = {}, DefaultOrders }) => [nameOfSpec(Spec), DefaultOrders]));
   const Services = content.Services.map((service) => {
@@ -86,7 +83,6 @@ export function withDefaultOverlap(proposed: ProposedRevision, { sent }: DeployR
  */
 export function withDefaultStrategy(proposed: ProposedRevision, { sent }: DeployRequest): ProposedRevision {
   const { view, stack, content } = proposed;
-  if (!hasFeatureLevel(view, LEVEL_0_7)) return proposed;
   const liveServices = servicesOfStack(view, stack);
   const requests = new Map(sent.Services?.map((service) => [nameOfSpec(service.Spec ?? {}), service]));
   const Services = content.Services.map((service) => {
@@ -109,7 +105,7 @@ function withOverlap(spec: ServiceSpec, written: readonly RolloutBlock[]): Servi
 }
 
 function overrideNote(name: string): Finding {
-  const message = `${name}: the old task stops first although the order is start-first, because the service has data or a standby; that order needs version 0.7 on the client and on all nodes`;
+  const message = `${name}: the old task stops first although the order is start-first, because the service has data or a standby; that order needs version 0.7 on the client`;
   return finding('note', 'setting', name, message);
 }
 

@@ -1,7 +1,5 @@
 import {
   cancellationOfDeployment,
-  hasFeatureLevel,
-  LEVEL_0_7,
   type StackOperation,
   stackId,
   stackOperationId,
@@ -51,7 +49,6 @@ export function endEarlierDeployment(
  * @throws {RucheError} `operation-in-progress`
  */
 export function lockAgainstOperations(view: View, stack: string, now: number): Transaction {
-  if (!hasFeatureLevel(view, LEVEL_0_7)) return allOf([]);
   const rivals = operationsInProgress(view).filter(({ Operation }) => Operation.Stacks.includes(stack));
   const next = { kind: 'absent', table: 'operation', id: stackOperationId(nextOperationNumber(view)) } as const;
   return allOf([{ preconditions: [next], changes: [] }, ...endFailingRestarts(view, rivals, [stack], now)]);

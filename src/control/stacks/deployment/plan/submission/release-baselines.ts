@@ -67,9 +67,9 @@ export function planComparison(
     const wasListening = (startsTasks && examination?.task?.isListening) || lastGood?.listeners.has(name);
     const hasOpenPort = EntryPoints.some(({ WasListening }) => WasListening);
     const holdsTasks = origin === 'deploy' && !hasOwnRule;
-    const Listener = holdsTasks && wasListening && !hasOpenPort ? listenerRuleOf(proposed.view, change) : undefined;
+    const Listener = holdsTasks && wasListening && !hasOpenPort ? listenerRuleOf(change) : undefined;
     const inheritedPort = lastGood?.baselines.get(name)?.DatabasePort;
-    const DatabasePort = requiredDatabasePort(proposed.view, change, examination, inheritedPort);
+    const DatabasePort = requiredDatabasePort(change, examination, inheritedPort);
     if (Listener === undefined && DatabasePort === undefined && EntryPoints.length === 0) return uncompared;
     const baseline: ReleaseBaseline = {
       ...(Listener !== undefined && { Listener }),

@@ -12,11 +12,9 @@ import {
   findSharedDirectories,
   formatServer,
   hasDump,
-  hasFeatureLevel,
   imageReferenceOf,
   isIgnoredMount,
   isWithinPath,
-  LEVEL_0_7,
   labelValue,
   mountAbove,
   parentStackOf,
@@ -44,7 +42,7 @@ export function withDatabaseDirectories(proposed: ProposedRevision, images: Imag
     const image = images?.get(name);
     const labels =
       image === undefined ? earlierDatabaseLabels(Spec, liveServices.get(name)?.Spec) : databaseLabels(image);
-    if (labels === undefined || !hasFeatureLevel(view, LEVEL_0_7)) return service;
+    if (labels === undefined) return service;
     return { ...service, Spec: { ...Spec, Labels: { ...Spec.Labels, ...labels } } };
   });
   const refusals = Services.flatMap(({ Spec }) => refuseScratchData(Spec, images?.get(nameOfSpec(Spec))));

@@ -13,12 +13,10 @@ import {
   findUnprotectedData,
   hasBackupSchedule,
   hasDump,
-  hasFeatureLevel,
   hasInheritedDump,
   hasSnapshots,
   hasStandby,
   isJob,
-  LEVEL_0_7,
   OFF,
   pinnedHostname,
   potentialDataMounts,
@@ -124,9 +122,7 @@ export function protectionNeeds(proposed: ProposedRevision, protection: StackPro
 export function withDataMoves(proposed: ProposedRevision, protection: StackProtection | undefined): ProposedRevision {
   if (protection === undefined) return proposed;
   const [need] = protectionNeeds(proposed, protection);
-  // A leader of version 0.6 would skip the moves. Each node's services are then protected on their own, with a warning.
-  const canMove = need !== undefined && hasFeatureLevel(proposed.view, LEVEL_0_7);
-  const moves = canMove ? planMoves(proposed, need.specs) : [];
+  const moves = need === undefined ? [] : planMoves(proposed, need.specs);
   if (moves.length === 0) return { ...proposed, dataMoves: [] };
   const view = new StagedView(proposed.view);
   for (const { records, target } of moves)
@@ -246,7 +242,6 @@ function refuseUnprotectedData(proposed: ProposedRevision, protection: StackProt
 /** Refuses a service from before version 0.7 whose backups lack its files, until its file says whether they should. */
 export function withDumpChoice(proposed: ProposedRevision): ProposedRevision {
   const { view, stack, kept } = proposed;
-  if (!hasFeatureLevel(view, LEVEL_0_7)) return proposed;
   const liveServices = servicesOfStack(view, stack);
   const { reason, line } = describeDumpChoice();
   const refusals = specsOf(proposed).flatMap((Spec) => {

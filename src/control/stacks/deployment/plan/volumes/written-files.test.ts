@@ -3,13 +3,7 @@
 import { expect, test } from 'vitest';
 import { ComposeWorld } from '../../../../../../test/support/control/compose-world.ts';
 import { service } from '../../../../../../test/support/control/stack-world.ts';
-import {
-  describeReadOnlyFiles,
-  LEVEL_0_6,
-  LEVEL_0_7,
-  MOUNTED_FILES_LABEL,
-  WRITABLE_FILES_LABEL,
-} from '../../../../../model/index.ts';
+import { describeReadOnlyFiles, MOUNTED_FILES_LABEL, WRITABLE_FILES_LABEL } from '../../../../../model/index.ts';
 
 const files = { 'users.json': '[]', 'empty.json': '' };
 
@@ -57,12 +51,13 @@ test('the advice for a failed task names only the files without ":ro"', () => {
   expect(describeReadOnlyFiles(world.named('app').Spec)).toMatch(/^If the task must write to \/a, add ":rw"/);
 });
 
+const withIgnoredFile = { volumes: ['./users.json:/a'], deploy: { labels: { 'ruche.volume.ignore': '/a' } } };
 const withCopy = service('app', 'app:1', { container: { Labels: { [WRITABLE_FILES_LABEL]: '/a' } } });
 
+/** Returns a stack whose tasks each get a writable copy of a file, as with version 0.6. */
 function deployedByOldVersion(): ComposeWorld {
   const world = new ComposeWorld();
-  world.setFeatureLevel(LEVEL_0_6);
-  world.deploy([withCopy]);
+  world.up({ app: withIgnoredFile }, { files });
   return world;
 }
 
@@ -70,30 +65,20 @@ test('refuses the writable copies that a client of version 0.6 asks for', () => 
   expect(() => new ComposeWorld().start([withCopy])).toThrow('writes to /a would be lost');
 });
 
-test('during an upgrade, a service keeps its copies, and a new file with data is refused', () => {
-  const world = deployedByOldVersion();
-  world.up({ app: { volumes: ['./users.json:/a:rw'] } }, { files });
-  expect(treatmentOf(world, 'app', '/a')).toBe('copy');
-  expect(() => world.up({ app: { volumes: ['./users.json:/b:rw'] } }, { files })).toThrow(/users.json.*0\.7/);
-});
-
 test('asks once before the writable copies of version 0.6 are discarded', () => {
   const world = deployedByOldVersion();
-  world.setFeatureLevel(LEVEL_0_7);
   const up = () => world.up({ app: { volumes: ['./users.json:/a'] } }, { files }).questions;
   expect([up(), up()]).toEqual([[expect.stringContaining('/a becomes read-only')], []]);
 });
 
 test('does not advise ":rw" for a mount that has it', () => {
   const world = deployedByOldVersion();
-  world.setFeatureLevel(LEVEL_0_7);
   const { questions } = world.up({ app: { volumes: ['./users.json:/a:rw'] } }, { files });
   expect(questions).toEqual([expect.stringMatching(/\/a becomes data.*into the project first$/)]);
 });
 
 test.each(['/a', '/a:rw'])('asks before a rollback brings the writable copy of version 0.6 back to %s', (target) => {
   const world = deployedByOldVersion();
-  world.setFeatureLevel(LEVEL_0_7);
   world.up({ app: { volumes: [`./users.json:${target}`] } }, { files });
   const messages = world.startRollback(1).questions.map(({ message }) => message);
   expect(messages).toContainEqual(expect.stringContaining('a fresh copy of /a'));
@@ -101,7 +86,7 @@ test.each(['/a', '/a:rw'])('asks before a rollback brings the writable copy of v
 
 test('does not ask about a copy that a rollback leaves as it is', () => {
   const world = deployedByOldVersion();
-  world.up({ app: { volumes: ['./users.json:/a:rw'] } }, { files });
+  world.up({ app: { ...withIgnoredFile, command: 'serve' } }, { files });
   expect(world.startRollback(1).questions).toEqual([]);
 });
 

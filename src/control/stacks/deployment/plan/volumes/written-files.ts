@@ -7,9 +7,7 @@
 import { formatList } from '../../../../../base/index.ts';
 import {
   type ContainerSpec,
-  hasFeatureLevel,
   isIgnoredMount,
-  LEVEL_0_7,
   MOUNTED_FILES_LABEL,
   type Mount,
   type MountedFile,
@@ -31,7 +29,7 @@ import {
   withCompanions,
   writableFilePaths,
 } from '../../../../../model/index.ts';
-import { requireFeature, type View } from '../../../../../store/index.ts';
+import type { View } from '../../../../../store/index.ts';
 import { type Finding, finding } from '../../../../runtime/write-context.ts';
 import { mountsOf, targetOf, withImplicitMounts } from '../../../../volumes/records/index.ts';
 import type { ServiceChange } from '../../revisions/compare.ts';
@@ -58,9 +56,8 @@ export function keepWrittenFiles(
     const name = nameOfSpec(service.Spec);
     const files = about(`service ${name}`, () => mountedFilesOf(service.Spec));
     const volumes = images.get(name)?.volumes ?? [];
-    const live = liveServices.get(name)?.Spec;
-    const wanted = files.map((file) => ({ ...file, treatment: treatmentOf(service.Spec, volumes, file) }));
-    return { service, name, files: wanted.map((file) => limitToFeatureLevel(view, live, file)) };
+    const decidedFiles = files.map((file) => ({ ...file, treatment: treatmentOf(service.Spec, volumes, file) }));
+    return { service, name, files: decidedFiles };
   });
   const kept = [...liveServices].flatMap(([name, { Spec }]) =>
     keepsService(request, name) && !decided.some((each) => each.name === name) ? Spec : [],
@@ -87,25 +84,14 @@ export function keepWrittenFiles(
     return { ...service, Spec: about(`service ${name}`, () => withCompanions(Spec, [...group].sort())) };
   });
   const questions = decided.flatMap(({ name, files }) => askAboutCopies(name, files, liveServices.get(name)?.Spec));
-  const refusals = request.services.flatMap((service) => refuseRequestedCopies(view, service));
+  const refusals = request.services.flatMap(refuseRequestedCopies);
   return { services, findings: [...refusals, ...questions] };
 }
 
-/**
- * A node of version 0.6 cannot put a secret or a config into a volume of its own. Until the upgrade is complete, a
- * service keeps the copies that it has, and gets no new file with data.
- */
-function limitToFeatureLevel(view: View, live: ServiceSpec | undefined, file: DecidedFile): DecidedFile {
-  if (file.treatment !== 'data' || hasFeatureLevel(view, LEVEL_0_7)) return file;
-  if (!copiedPaths(live).includes(file.Target))
-    requireFeature(view, { name: `keeping the writes to the single file ${file.Path}`, level: LEVEL_0_7 });
-  return { ...file, treatment: 'copy' };
-}
-
 /** A client of version 0.6 asks for the copies itself, and does not describe the files well enough to keep them. */
-function refuseRequestedCopies(view: View, { Spec }: RevisionService): Finding[] {
+function refuseRequestedCopies({ Spec }: RevisionService): Finding[] {
   const paths = copiedPaths(Spec);
-  if (paths.length === 0 || !hasFeatureLevel(view, LEVEL_0_7)) return [];
+  if (paths.length === 0) return [];
   const name = nameOfSpec(Spec);
   const message = `${name}: writes to ${formatList(paths)} would be lost with the task; deploy with version 0.7 of the CLI, or add ":ro" to the mount`;
   return [finding('refusal', 'data-at-risk', name, message)];
