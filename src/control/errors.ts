@@ -363,11 +363,7 @@ export const controlError = defineErrors({
       `stack ${name} has no revision ${number}: the kept revisions are ${kept}`,
   },
   'stack-conflict': { kind: 'conflict', message: ({ reason }: { reason: string }) => reason },
-  'port-bypasses-route': {
-    kind: 'invalid',
-    message: ({ exposure, port }: { exposure: string; port: number }) =>
-      `${exposure}; remove the port, or to publish it anyway, add the service label ruche.ports.unguarded=${port}`,
-  },
+  'write-refused': { kind: 'conflict', message: ({ reason }: { reason: string }) => reason },
   'preview-refused': { kind: 'invalid', message: ({ reason }: { reason: string }) => reason },
   'service-no-previous-spec': {
     kind: 'invalid',

@@ -15,9 +15,9 @@ import {
 import type { Transaction, View } from '../../../store/index.ts';
 import { isRolling } from '../../replicas/tasks/index.ts';
 import type { LeaderJob } from '../../runtime/leader-job.ts';
-import { timeOfDay } from '../../runtime/write-context.ts';
-import { putIfUnchanged, unchanged } from '../../runtime/writes.ts';
-import { updateSpec } from '../update/index.ts';
+import { putIfUnchanged } from '../../runtime/writes.ts';
+import { admit } from '../admission/index.ts';
+import { admittedImageUpdate } from '../writes/index.ts';
 import {
   describeFailure,
   type ImageQuery,
@@ -112,11 +112,7 @@ function withoutFailures(service: Service, latest: ImagePin): Service {
 function startUpdate(view: View, service: Service, pin: ImagePin, now: Instant): Transaction {
   const spec = specFor(service.Spec, pin);
   const image = isMutableReference(imageReferenceOf(spec)) ? ({ State: 'pinned', Pin: pin } as const) : undefined;
-  const update = { spec, image, credentials: service.Internal.Credentials };
-  return {
-    preconditions: [unchanged('service', service)],
-    changes: [updateSpec(view, service, update, timeOfDay(view, now))],
-  };
+  return admittedImageUpdate(view, service, admit({ view, origin: 'watch', live: service, spec }), image, now);
 }
 
 /** The docker CLI appends a digest to the tag. That digest is replaced, so that the spec names what runs. */

@@ -7,7 +7,7 @@
  */
 
 export { markClaims } from './claims.ts';
-export { earlierDatabaseLabels } from './manual-update.ts';
+export { type ServiceRequest, serviceCreation, serviceRollback, serviceUpdate } from './docker-requests.ts';
 export {
   acceptSwarmNetwork,
   checkSubnetsAndVxlanIdsFree,
@@ -19,14 +19,8 @@ export {
 } from './network.ts';
 export { payloadCreation, payloadRemoval, payloadUpdate } from './payload.ts';
 export { portClaims } from './port-owners.ts';
-export { isTimeZoneMount } from './preview-isolation.ts';
-export {
-  type ServiceRequest,
-  serviceCreation,
-  serviceRemoval,
-  serviceRollback,
-  serviceUpdate,
-} from './service.ts';
+export { checkPreviewExists, isTimeZoneMount } from './preview-isolation.ts';
+export { admittedCreation, admittedImageUpdate, admittedUpdate, serviceRemoval } from './service.ts';
 export { lastPinOfTag, needsResolution } from './service-image.ts';
 export type { NetworkLookup } from './service-networks.ts';
 export { canRestart, serviceRestart } from './service-restart.ts';

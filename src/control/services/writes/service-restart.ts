@@ -13,31 +13,25 @@ import { controlError } from '../../errors.ts';
 import { isCompletedOneShot } from '../../replicas/state/index.ts';
 import { isDirty, isLive, isPaused, isRolling } from '../../replicas/tasks/index.ts';
 import type { Write, WriteContext } from '../../runtime/write-context.ts';
-import { serviceUpdate } from './service.ts';
-import { refuseChangeDuringUpgrade } from './upgraded-service.ts';
+import { admit } from '../admission/index.ts';
+import { admittedUpdate } from './service.ts';
 
 /**
  * Decides the replacement of all tasks of a service. Unlike a forced update, it keeps the pinned image and has no canary:
  * restarting a database must not upgrade it.
  *
  * @param repeats Allows a job, or a service that has completed, to run again.
- * @throws {RucheError} `restart-impossible`, or as `serviceUpdate` does.
+ * @throws {RucheError} `restart-impossible`, or as `admittedUpdate` does.
  */
 export function serviceRestart(view: View, service: Service, context: WriteContext, { repeats = false } = {}): Write {
-  refuseChangeDuringUpgrade(view, service);
   const { Spec, Internal } = service;
+  const ForceUpdate = (Number(Spec.TaskTemplate?.ForceUpdate ?? 0) + 1) % 2 ** 32;
+  const spec = { ...Spec, TaskTemplate: { ...Spec.TaskTemplate, ForceUpdate } };
+  const admitted = admit({ view, origin: 'restart', live: service, spec });
   const reason = findObstacle(view, service, repeats);
   if (reason !== undefined) throw controlError('restart-impossible', { name: nameOf('service', service), reason });
-  const ForceUpdate = (Number(Spec.TaskTemplate?.ForceUpdate ?? 0) + 1) % 2 ** 32;
-  const request = {
-    spec: { ...Spec, TaskTemplate: { ...Spec.TaskTemplate, ForceUpdate } },
-    pin: pinOf(Internal.Image),
-    credentials: Internal.Credentials,
-    permissions: undefined,
-    isAccepted: true,
-    skipsCanary: true,
-  } as const;
-  return serviceUpdate(view, service, request, context);
+  const options = { pin: pinOf(Internal.Image), credentials: Internal.Credentials, skipsCanary: true };
+  return admittedUpdate(view, service, admitted, options, context);
 }
 
 /** Reports whether `ruche restart` would accept a service now. Repeating a job needs a confirmation. */

@@ -42,7 +42,6 @@ import {
   writtenDataNames,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
-import { implicitMounts } from '../../volumes/records/index.ts';
 
 /**
  * Returns the warnings that depend only on the spec.
@@ -91,17 +90,6 @@ export function updateWarnings(
   const tasksOf = (spec: ServiceSpec) => ({ TaskTemplate: taskSpecOf(spec), EndpointSpec: spec.EndpointSpec ?? {} });
   if (isEquivalentSpec(tasksOf(before), tasksOf(after)) && labelsKeepTasks(before.Labels, after.Labels)) return added;
   return [...new Set([...added, ...sharedVolumeWarnings(after, kind)])];
-}
-
-/** Names the implicit volumes that a service keeps although the requested spec lacks them. */
-export function keptVolumeWarnings(requested: ServiceSpec, stored: ServiceSpec): readonly string[] {
-  const requestedNames = implicitMounts(requested).map(dataNameOf);
-  return implicitMounts(stored)
-    .filter((mount) => !requestedNames.includes(dataNameOf(mount)))
-    .map(
-      ({ Source, Target }) =>
-        `the service keeps the volume ${Source}, which has the data in ${Target}: to run without it, list that path in the label ruche.volume.ignore`,
-    );
 }
 
 /** Warns about the risks to required data in an update that has no plan, such as one from the docker CLI. */

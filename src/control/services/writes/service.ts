@@ -1,24 +1,17 @@
 import { baseError, type Instant } from '../../../base/index.ts';
 import {
-  acceptContainerLabels,
-  acceptServiceSpec,
-  advise,
-  checkDataLabels,
   checkReferencesExist,
   configReferences,
   desiredReplicas,
-  type Explanation,
-  equalCanonical,
   findUnsupportedField,
   hasHttpRoutes,
   isEquivalentSpec,
   nameOf,
   newId,
-  type Permissions,
   type PullCredentials,
-  randomName,
   type Service,
   type ServiceId,
+  type ServiceImage,
   type ServiceSpec,
   secretReferences,
   serviceModeKind,
@@ -44,7 +37,6 @@ import {
   startTransfer,
 } from '../../network/ingress/index.ts';
 import { affinityWarnings } from '../../placement/groups/index.ts';
-import { findDisconnection } from '../../replicas/state/index.ts';
 import {
   initialMeta,
   timeOfDay,
@@ -54,82 +46,40 @@ import {
   warningsAbout,
 } from '../../runtime/write-context.ts';
 import { unchanged } from '../../runtime/writes.ts';
-import { keepDeclaredLocations, keepImplicitVolumes } from '../../volumes/records/index.ts';
-import { requestedReplicas } from '../autoscale/index.ts';
-import { rollBackSpec, specToRestore, updateSpec } from '../update/index.ts';
-import { markClaims } from './claims.ts';
+import type { Admitted } from '../admission/index.ts';
+import { rollBackSpec, updateSpec } from '../update/index.ts';
 import { canHaveSnapshots, driverWarnings } from './driver-warnings.ts';
-import {
-  keepDatabase,
-  keepProtection,
-  keptProtectionWarnings,
-  refuseDatabaseOverlap,
-  refuseReplacedDirectory,
-  shareWithAddedReplicas,
-} from './manual-update.ts';
 import { findNetworkExact } from './network.ts';
-import { checkPreviewExists, checkPreviewIsolation, previewPortWarnings } from './preview-isolation.ts';
-import { checkRouteGuards } from './route-guards.ts';
+import { checkPreviewIsolation, previewPortWarnings } from './preview-isolation.ts';
 import { chooseImage, imageWarnings, type KnownImage } from './service-image.ts';
 import { checkPorts, type NetworkLookup, networkPreconditions, withNetworkIds } from './service-networks.ts';
-import {
-  changedLoginWarnings,
-  ignoredLabelWarnings,
-  keptVolumeWarnings,
-  manualUpdateWarnings,
-  serviceWarnings,
-  updateWarnings,
-} from './service-warnings.ts';
-import { refuseChangeDuringUpgrade } from './upgraded-service.ts';
-import { userNamespaceWarnings, withUserNamespace } from './user-namespace.ts';
+import { ignoredLabelWarnings, serviceWarnings, updateWarnings } from './service-warnings.ts';
+import { userNamespaceWarnings } from './user-namespace.ts';
 
-export interface ServiceRequest extends KnownImage {
-  /** The complete spec. It need not have been validated, and it may be a changed copy of a stored spec. */
-  readonly spec: ServiceSpec;
+/** What a write stores beside the spec. */
+export interface WriteOptions extends KnownImage {
   /** The registry credentials to store. To keep those of a service, pass its `Internal.Credentials`. */
   readonly credentials: PullCredentials | undefined;
-  /**
-   * The permissions of the user who wrote the spec, or undefined for full access. They only determine which
-   * claims the nodes must verify. The caller must have authorized the spec.
-   */
-  readonly permissions: Permissions | undefined;
   /** Updates all replicas although the spec has a canary label. A rollback must not wait for a promotion. */
   readonly skipsCanary?: boolean;
+  /** The replica count, if the spec is autoscaled. By default, the service keeps its count. */
+  readonly replicas?: number | undefined;
   /** Resolves the spec's networks. By default, only a full ID or an exact name matches. */
-  readonly findNetwork?: NetworkLookup;
-  /**
-   * Set if `spec` is in its stored form and must be written as it is. Accepting it again could enable container labels
-   * that were ignored when it was authorized.
-   */
-  readonly isAccepted?: true;
-  /** The spec of the service from which a one-off task derives. */
-  readonly origin?: ServiceSpec;
+  readonly findNetwork?: NetworkLookup | undefined;
   /** Set by a deployment, which may move routes between the services of its stack. */
   readonly routeOwners?: RouteOwners | undefined;
 }
 
-const SITES_KEPT_WARNING =
-  'the label ruche.volume.nodes was kept, because a replica has not run on the node with its data yet: set it to an empty value to allow any node';
-const ROTATION_KEPT_WARNING =
-  'the service keeps its rotated secrets and configs: to return to an earlier content, rotate to it';
-
 /**
- * Decides the creation of a service. A spec without a name gets a random one.
+ * Decides the creation of a service.
  *
- * @throws {RucheError} If the spec is invalid, its name or a port is taken, or an object that it references is missing.
+ * @throws {RucheError} If its name or a port is taken, or an object that it references is missing.
  */
-export function serviceCreation(view: View, request: ServiceRequest, context: WriteContext): Write {
+export function admittedCreation(view: View, admitted: Admitted, request: WriteOptions, context: WriteContext): Write {
   const id = newId(context.random) as ServiceId; // The cast only brands the new ID.
-  const isTaken = (candidate: string) => view.byName('service', candidate).length > 0;
-  const name = request.spec.Name || randomName(context.random, isTaken);
-  const accepted = request.isAccepted
-    ? request.spec
-    : withUserNamespace(
-        acceptContainerLabels(acceptServiceSpec({ ...request.spec, Name: name }, context.apiMinor)),
-        request.origin,
-      );
-  if (isTaken(name)) throw controlError('service-name-taken', { name });
-  const resolved = resolveSpec(view, markClaims(accepted, request.permissions), undefined, request);
+  const { Name: name = '' } = admitted.spec;
+  if (view.byName('service', name).length > 0) throw controlError('service-name-taken', { name });
+  const resolved = resolveSpec(view, admitted.spec, undefined, request);
   const spec = withAutoscaledReplicas(resolved, desiredReplicas(resolved));
   const { credentials } = request;
   const image = chooseImage(undefined, spec, request, context.random);
@@ -154,50 +104,36 @@ export function serviceCreation(view: View, request: ServiceRequest, context: Wr
     changes: [{ kind: 'put', table: 'service', object, newVersion: true }],
   };
   const warnings = warningsAbout(name, {
-    spec: serviceWarnings(accepted, canHaveSnapshots(view, spec)),
+    spec: serviceWarnings(admitted.spec, canHaveSnapshots(view, spec)),
     ...clusterWarnings(view, id, spec),
   });
-  return { id, name, transaction, warnings };
+  return { id, name, transaction, warnings: [...warnings, ...admitted.warnings] };
 }
 
 /**
  * Decides the replacement of a service's spec. The transaction fails if the service changes before it is applied.
  *
- * @throws {RucheError} As `serviceCreation` does, and if the spec has another name or mode than the service.
+ * @throws {RucheError} As `admittedCreation` and `checkUpdatable` do.
  */
-export function serviceUpdate(view: View, service: Service, request: ServiceRequest, context: WriteContext): Write {
-  if (service.Internal.Run !== undefined) throw controlError('run-immutable', { name: service.Spec.Name ?? '' });
-  if (request.spec.Name !== service.Spec.Name) throw controlError('service-rename');
-  if (!request.isAccepted) refuseChangeDuringUpgrade(view, service);
-  const validated = request.isAccepted ? request.spec : acceptServiceSpec(request.spec, context.apiMinor);
-  if (serviceModeKind(validated) !== serviceModeKind(service.Spec)) throw controlError('service-mode-change');
-  const accepted = request.isAccepted
-    ? validated
-    : withUserNamespace(
-        acceptContainerLabels(markClaims(validated, request.permissions, service.Spec), service.Spec),
-        service.Spec,
-      );
-  const withData = request.isAccepted ? accepted : keepData(view, service, accepted);
-  const resolved = resolveSpec(view, withData, service.ID, request);
-  const spec = request.isAccepted ? resolved : keepDeclaredLocations(view, service, resolved);
+export function admittedUpdate(
+  view: View,
+  service: Service,
+  admitted: Admitted,
+  request: WriteOptions,
+  context: WriteContext,
+): Write {
+  checkUpdatable(service, admitted.spec);
+  const spec = resolveSpec(view, admitted.spec, service.ID, request);
   const image = chooseImage(service, spec, request, context.random);
-  const now = timeOfDay(view, context.now);
-  const scaling = request.isAccepted ? undefined : requestedReplicas(service, request.spec, spec, Date.parse(now));
-  const { credentials, skipsCanary } = request;
-  const update = { spec, credentials, image, skipsCanary, replicas: scaling?.replicas };
-  const change = updateSpec(view, service, update, now);
+  const { credentials, skipsCanary, replicas } = request;
+  const update = { spec, credentials, image, skipsCanary, replicas };
+  const change = updateSpec(view, service, update, timeOfDay(view, context.now));
   const name = service.Spec.Name ?? '';
-  const warnings = warningsAbout(name, {
+  const ofChange = warningsAbout(name, {
     ...changeWarnings(view, service, spec, 'update'),
     image: imageWarnings(nameOf('service', service), spec, image, request),
-    autoscaled: scaling?.warnings ?? [],
-    'volume-kept': [...keptVolumeWarnings(accepted, spec), ...keptProtectionWarnings(accepted, spec)],
-    'data-at-risk': request.isAccepted
-      ? []
-      : [...manualUpdateWarnings(service.Spec, spec), ...changedLoginWarnings(view, service.Spec, spec)],
-    'update-waits': request.isAccepted ? [] : disconnectionWarnings(view, service, spec),
-    'volume-nodes-kept': spec === resolved ? [] : [SITES_KEPT_WARNING],
   });
+  const warnings = [...ofChange, ...admitted.warnings];
   const transaction = specTransaction(view, service, spec, change, request.routeOwners);
   const { PreviousSpec: stable, Internal } = change.object;
   if (Internal.Canary === undefined || stable === undefined) return { id: service.ID, name, transaction, warnings };
@@ -205,14 +141,26 @@ export function serviceUpdate(view: View, service: Service, request: ServiceRequ
   return { id: service.ID, name, transaction: { ...transaction, preconditions }, warnings };
 }
 
-/** Returns the spec that an update without a plan gets, so that it loses neither the data nor its protection. */
-function keepData(view: View, service: Service, requested: ServiceSpec): ServiceSpec {
-  refuseReplacedDirectory(service.Spec, requested);
-  const withVolumes = keepImplicitVolumes(view, requested, service.Spec);
-  const kept = keepProtection(keepDatabase(withVolumes, service.Spec), service.Spec);
-  if (kept !== requested) checkDataLabels(kept);
-  refuseDatabaseOverlap(service.Spec, kept);
-  return shareWithAddedReplicas(view, service, kept);
+/** @throws {RucheError} If the service is a one-off task, or the spec has another name or mode. */
+export function checkUpdatable(service: Service, spec: ServiceSpec): void {
+  if (service.Internal.Run !== undefined) throw controlError('run-immutable', { name: service.Spec.Name ?? '' });
+  if (spec.Name !== service.Spec.Name) throw controlError('service-rename');
+  if (serviceModeKind(spec) !== serviceModeKind(service.Spec)) throw controlError('service-mode-change');
+}
+
+/** Decides an update that changes only the image. The spec is not checked against the store again, so nothing can block it. */
+export function admittedImageUpdate(
+  view: View,
+  service: Service,
+  { spec }: Admitted,
+  image: ServiceImage | undefined,
+  now: Instant,
+): Transaction {
+  const update = { spec, image, credentials: service.Internal.Credentials };
+  return {
+    preconditions: [unchanged('service', service)],
+    changes: [updateSpec(view, service, update, timeOfDay(view, now))],
+  };
 }
 
 /** Throws unless tasks of `stable` can still be created beside a canary. Returns the preconditions that keep it so. */
@@ -238,25 +186,21 @@ function checkStableSpec(view: View, stable: ServiceSpec, canary: ServiceSpec): 
 }
 
 /**
- * Decides the return of a service to its previous spec, image and credentials. That spec was accepted when it was stored, so
- * the same container labels take effect as before.
+ * Decides the return of a service to its previous image and credentials, with the admitted form of its previous spec.
  *
- * @throws {RucheError} If there is no previous spec, one of its ports is taken, or an object that it references is gone.
+ * @throws {RucheError} If one of its ports is taken, or an object that it references is gone.
  */
-export function serviceRollback(view: View, service: Service, now: Instant, findNetwork?: NetworkLookup): Write {
-  refuseChangeDuringUpgrade(view, service);
-  const previous = specToRestore(view, service);
-  if (previous === undefined) throw controlError('service-no-previous-spec', { id: service.ID });
-  const spec = resolveSpec(view, previous, service.ID, { isRollback: true, ...(findNetwork && { findNetwork }) });
+export function admittedRollback(
+  view: View,
+  service: Service,
+  admitted: Admitted,
+  now: Instant,
+  findNetwork: NetworkLookup | undefined,
+): Write {
+  const spec = resolveSpec(view, admitted.spec, service.ID, { findNetwork });
   const change = rollBackSpec(view, service, spec, timeOfDay(view, now));
-  const { PreviousSpec = previous } = service;
-  const keepsRotation = !equalCanonical(previous, keepImplicitVolumes(view, PreviousSpec, service.Spec));
   const name = service.Spec.Name ?? '';
-  const warnings = warningsAbout(name, {
-    ...changeWarnings(view, service, spec, 'rollback'),
-    'volume-kept': keptVolumeWarnings(PreviousSpec, previous),
-    'rotation-kept': keepsRotation ? [ROTATION_KEPT_WARNING] : [],
-  });
+  const warnings = [...warningsAbout(name, changeWarnings(view, service, spec, 'rollback')), ...admitted.warnings];
   return { id: service.ID, name, transaction: specTransaction(view, service, spec, change), warnings };
 }
 
@@ -309,15 +253,6 @@ function changeWarnings(
   };
 }
 
-/** The docker CLI does not show why an update waits. */
-function disconnectionWarnings(view: View, service: Service, { TaskTemplate }: ServiceSpec): readonly Explanation[] {
-  const cause = findDisconnection(view, service);
-  if (cause === undefined || equalCanonical(TaskTemplate, service.Spec.TaskTemplate)) return [];
-  return [
-    advise`the update waits, because ${cause}. To replace the tasks anyway, run: ${{ Kind: 'force-rollout', Service: nameOf('service', service) }}`,
-  ];
-}
-
 /** Returns the warnings that depend on the rest of the cluster. */
 function clusterWarnings(view: View, id: ServiceId, spec: ServiceSpec, before?: ServiceSpec): WarningMessages {
   return {
@@ -342,20 +277,13 @@ function resolveSpec(
   view: View,
   requested: ServiceSpec,
   serviceId: ServiceId | undefined,
-  {
-    findNetwork = findNetworkExact,
-    routeOwners,
-    isAccepted,
-    isRollback,
-  }: Pick<ServiceRequest, 'findNetwork' | 'routeOwners' | 'isAccepted'> & { readonly isRollback?: true },
+  { findNetwork = findNetworkExact, routeOwners }: Pick<WriteOptions, 'findNetwork' | 'routeOwners'>,
 ): ServiceSpec {
   const spec = withNetworkIds(view, requested, findNetwork);
-  if (!isAccepted) checkPreviewExists(view, spec);
   checkPreviewIsolation(view, spec, view.get('service', serviceId ?? '')?.Spec);
   for (const [table, references] of referencesOf(spec))
     checkReferencesExist(table, references, ({ id, name }) => view.get(table, id)?.Spec.Name === name);
   checkPorts(view, spec, serviceId);
-  if (!isAccepted && !isRollback) checkRouteGuards(spec, view.get('service', serviceId ?? '')?.Spec);
   const ingressConflict =
     findProxyPortConflict(view, spec) ?? findHostConflict(view, spec, serviceId, routeOwners !== undefined);
   if (ingressConflict !== undefined) throw ingressConflict;

@@ -4,6 +4,8 @@
 
 import { assert } from '../../../base/index.ts';
 import {
+  acceptContainerLabels,
+  acceptServiceSpec,
   type ContainerSpec,
   enabledLabels,
   type NodeId,
@@ -23,7 +25,8 @@ import {
 import type { View } from '../../../store/index.ts';
 import { controlError } from '../../errors.ts';
 import type { Write, WriteContext } from '../../runtime/write-context.ts';
-import { serviceCreation } from '../../services/writes/index.ts';
+import { admit } from '../../services/admission/index.ts';
+import { admittedCreation, checkPreviewExists, withUserNamespace } from '../../services/writes/index.ts';
 import { latestRecord } from '../deployment/index.ts';
 import { checkDataIsShareable, chooseReplica, type ReplicaChoice } from './replica.ts';
 
@@ -72,13 +75,12 @@ export function runCreation(view: View, origin: Service, request: RunRequest, co
   const { slot, nodeId } = chooseReplica(view, origin, request);
 
   const suffix = `-run-${newId(context.random).slice(0, RANDOM_SUFFIX_LENGTH)}`;
-  const spec = runSpec(origin.Spec, Name.slice(0, MAX_NAME_LENGTH - suffix.length) + suffix, request, nodeId);
+  const requested = runSpec(origin.Spec, Name.slice(0, MAX_NAME_LENGTH - suffix.length) + suffix, request, nodeId);
+  const spec = withUserNamespace(acceptContainerLabels(acceptServiceSpec(requested, context.apiMinor)), origin.Spec);
+  checkPreviewExists(view, spec);
   const { Credentials, Image } = origin.Internal;
-  const write = serviceCreation(
-    view,
-    { spec, origin: origin.Spec, credentials: Credentials, permissions: undefined },
-    context,
-  );
+  const admitted = admit({ view, origin: 'run', live: undefined, spec });
+  const write = admittedCreation(view, admitted, { credentials: Credentials }, context);
   const [put] = write.transaction.changes;
   assert(put?.kind === 'put' && put.table === 'service', 'the write of a service starts with the service');
 

@@ -1,11 +1,10 @@
 import { unreachable } from '../../../../base/index.ts';
 import { stackId } from '../../../../model/index.ts';
 import type { View } from '../../../../store/index.ts';
-import { type Finding, findingsAbout } from '../../../runtime/write-context.ts';
+import type { Finding } from '../../../runtime/write-context.ts';
 import { contentOf, requireRecord, requireStack } from '../revisions/lookup.ts';
 import { dataRollbackTarget } from '../rollout/release-snapshots.ts';
-import { emptiedVariables } from './checkout/emptied-variables.ts';
-import { dataAtRisk, dataLeftBehind } from './effects/change-effects.ts';
+import { admitServices } from './admission/admit-services.ts';
 import type { DeployRequest, PlanInputs, PlanRequest } from './inputs.ts';
 import { withCurrentNodes } from './placement/colocation.ts';
 import { proposeCloneStage } from './propose-clone.ts';
@@ -13,12 +12,9 @@ import { emptyRevision, type ProposedRevision, requestedRevision, withFindings }
 import { proposeRollback } from './rollback/propose-rollback.ts';
 import { rollbackTarget } from './rollback/rollback-target.ts';
 import { PLAN_STEPS, type PlanStep } from './steps.ts';
-import { enforceRefusals, notesOfChecks, repeatedNotes } from './submission/findings.ts';
+import { notesOfChecks, repeatedNotes } from './submission/findings.ts';
 import { decideSubmission, type Submission } from './submission/submit.ts';
-import { describeFailoverGaps } from './volumes/failover-gaps.ts';
 import { formerNameWarnings } from './volumes/former-name.ts';
-import { describeLostProtections } from './volumes/protection.ts';
-import { secondWriterFindings } from './volumes/second-writers.ts';
 
 /** What a request would do, and the state on which that was decided. */
 export interface DeploymentPlan {
@@ -47,10 +43,8 @@ export function planDeployment(
   inputs: PlanInputs,
   steps: readonly PlanStep[] = PLAN_STEPS,
 ): DeploymentPlan {
-  const proposed = withFindings(propose(view, request, inputs, steps), inputs.findings ?? []);
+  const proposed = withFindings(admitServices(propose(view, request, inputs, steps), request), inputs.findings ?? []);
   const { submission, findings } = decideSubmission(proposed, request, inputs);
-  const secondWriters = secondWriterFindings(proposed, submission.changes);
-  enforceRefusals(secondWriters);
   const notes = [...findings, ...notesOfChecks(submission.checks)];
   const repeated = repeatedNotes(view.get('stack', stackId(proposed.stack)), notes);
   const renames = request.kind === 'deploy' ? formerNameWarnings(proposed, inputs.caller.permissions) : [];
@@ -58,7 +52,7 @@ export function planDeployment(
     view,
     proposed,
     submission,
-    findings: [...findings, ...renames, ...secondWriters, ...dataQuestions(proposed, submission)],
+    findings: [...findings, ...renames],
     repeatedNotes: repeated,
   };
 }
@@ -107,17 +101,4 @@ function copyRevision(
   const { permissions, visible } = caller;
   const proposed = proposeRollback(view, stack, number, { now, random, permissions, visible });
   return { ...withCurrentNodes(proposed), ...(withData && { restores: withData.snapshots }) };
-}
-
-/** Asks before the services stop using any of their data. */
-function dataQuestions({ view, stack, origin }: ProposedRevision, { changes, upgrades = [] }: Submission): Finding[] {
-  return findingsAbout('question', stack, {
-    'data-left-behind': dataLeftBehind(view, stack, changes, upgrades),
-    'data-at-risk': [
-      ...dataAtRisk(view, changes),
-      ...describeLostProtections(changes),
-      ...describeFailoverGaps(view, changes),
-    ],
-    'empty-variable': origin === 'deploy' ? emptiedVariables(changes) : [],
-  });
 }

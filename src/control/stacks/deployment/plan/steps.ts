@@ -5,29 +5,16 @@
 import { withManualChanges } from './checkout/applied-variables.ts';
 import { withAuthors } from './checkout/input-authors.ts';
 import { withUpdatedDotenv } from './checkout/kept-variables.ts';
-import { withIpv6Choice } from './effects/ipv6-clients.ts';
 import type { DeployRequest, PlanInputs } from './inputs.ts';
 import { withColocation } from './placement/colocation.ts';
-import { withConnectionWarnings } from './placement/connections.ts';
-import { withEngineNameRefusals } from './placement/engine-names.ts';
 import { type ProposedRevision, withFindings } from './proposed-revision.ts';
 import { resolveNames } from './request/resolve-names.ts';
 import { withComposeStartup } from './specs/compose-startup.ts';
-import { withDatabasePortRefusals } from './specs/database-ports.ts';
 import { withDefaultOverlap, withDefaultStrategy, withWrittenOrders } from './specs/update-order.ts';
-import { withVolumeOptionRefusals } from './volumes/changed-options.ts';
-import { withCopiedPasswordRefusals } from './volumes/copied-passwords.ts';
-import { withDatabaseDirectories, withDumpSchedules, withHostnameQuestions } from './volumes/databases.ts';
+import { withDatabaseDirectories, withDumpSchedules } from './volumes/databases.ts';
 import { withExistingVolumes } from './volumes/existing-volumes.ts';
-import { withHiddenFileWarnings } from './volumes/hidden-files.ts';
 import { nameImplicitVolumes } from './volumes/implicit-volumes.ts';
-import {
-  protectionNeeds,
-  withDataMoves,
-  withDumpChoice,
-  withProtectionLabels,
-  withProtectionWarnings,
-} from './volumes/protection.ts';
+import { protectionNeeds, withDataMoves, withProtectionLabels } from './volumes/protection.ts';
 import { withSharedReplicas } from './volumes/shared-replicas.ts';
 import { withStandbyAdvice, withStandbyGroups } from './volumes/standby-groups.ts';
 
@@ -39,7 +26,7 @@ export interface PlanStep {
 
 /**
  * The steps that turn a request into a revision, in order. The first one gets the services as they were requested. The request
- * never changes, so later steps read the specs from the revision. To add a rule to `ruche deploy`, add a step.
+ * never changes, so later steps read the specs from the revision. A rule that changes nothing belongs to admission instead.
  *
  * The order matters. Anonymous volumes must have names before anything looks for their data. The records of existing volumes
  * must be there before services are colocated, because a group goes to the node that has its data. Standbys cover the groups
@@ -63,32 +50,13 @@ export const PLAN_STEPS: readonly PlanStep[] = [
   { name: 'schedule-dumps', run: (proposed, _request, { volumes }) => withDumpSchedules(proposed, volumes?.images) },
   { name: 'resolve-names', run: resolveObjects },
   { name: 'adopt-existing-volumes', run: adoptExistingVolumes },
-  {
-    name: 'check-hostnames',
-    run: (proposed, _request, { volumes }) => withHostnameQuestions(proposed, volumes?.images),
-  },
-  { name: 'check-copied-passwords', run: withCopiedPasswordRefusals },
-  {
-    name: 'check-hidden-files',
-    run: (proposed, _request, { volumes }) => withHiddenFileWarnings(proposed, volumes?.images),
-  },
   { name: 'plan-data-moves', run: (proposed, { sent }) => withDataMoves(proposed, sent.Protection) },
   { name: 'colocate-services', run: colocateServices },
-  { name: 'check-connections', run: withConnectionWarnings },
-  { name: 'check-volume-options', run: withVolumeOptionRefusals },
-  { name: 'check-engine-names', run: withEngineNameRefusals },
-  {
-    name: 'check-database-ports',
-    run: (proposed, request, { volumes }) => withDatabasePortRefusals(proposed, request, volumes?.images),
-  },
-  { name: 'check-ipv6-clients', run: withIpv6Choice },
   { name: 'assign-standbys', run: withStandbyGroups },
   {
     name: 'apply-written-orders',
     run: (proposed, request, { volumes }) => withWrittenOrders(proposed, request, volumes?.images),
   },
-  { name: 'check-protection', run: (proposed, { sent }) => withProtectionWarnings(proposed, sent.Protection) },
-  { name: 'check-dumps', run: withDumpChoice },
   { name: 'recommend-standbys', run: withStandbyAdvice },
   { name: 'start-as-compose', run: withComposeStartup },
   { name: 'limit-default-overlap', run: withDefaultOverlap },

@@ -15,9 +15,10 @@ import type { Change, Transaction, View } from '../../../../store/index.ts';
 import { controlError } from '../../../errors.ts';
 import { isCompletedOneShot, withoutRepetition } from '../../../replicas/state/index.ts';
 import type { Write, WriteContext } from '../../../runtime/write-context.ts';
+import { admit } from '../../../services/admission/index.ts';
 import { replacePayload } from '../../../services/rotated/index.ts';
 import { changeProgress } from '../../../services/update/index.ts';
-import { serviceRestart, serviceUpdate } from '../../../services/writes/index.ts';
+import { admittedUpdate, serviceRestart } from '../../../services/writes/index.ts';
 import { asRevisionService, specFor } from '../revisions/compare.ts';
 import type { Readiness } from '../revisions/readiness.ts';
 import { rollbackCheckOf, withReleaseCheck } from './release-checks.ts';
@@ -91,7 +92,7 @@ function withService(transaction: Transaction, update: (service: Service) => Ser
  * Updates all replicas of a service, but runs no job and no completed one-shot service, because that could repeat a
  * migration. Those get the new spec with their next run.
  *
- * @throws {RucheError} If the service has a canary, or as `serviceUpdate` does.
+ * @throws {RucheError} If the service has a canary, or as `admittedUpdate` does.
  */
 export function updateWithoutRun(
   view: View,
@@ -103,14 +104,9 @@ export function updateWithoutRun(
   if (service.Internal.Canary !== undefined)
     throw controlError('stack-conflict', { reason: 'it has a canary; promote or cancel that first' });
   const { JobStatus, Internal } = service;
-  const request = {
-    spec,
-    credentials: Internal.Credentials,
-    permissions: undefined,
-    isAccepted: true,
-    skipsCanary: true,
-  } as const;
-  const write = serviceUpdate(view, service, request, context);
+  const admitted = admit({ view, origin: 'rotation', live: service, spec });
+  const options = { credentials: Internal.Credentials, skipsCanary: true };
+  const write = admittedUpdate(view, service, admitted, options, context);
   const withoutRun = (updated: Service): Service => {
     const restored = Internal.SkippedRun === 'iteration' ? withSkippedRun(updated, 'iteration') : updated;
     if (isJob(spec) && JobStatus) return { ...restored, JobStatus };

@@ -15,8 +15,9 @@ import type { RouteOwners } from '../../../network/ingress/index.ts';
 import { staysCompleted, withoutRepetition } from '../../../replicas/state/index.ts';
 import { isFinished } from '../../../replicas/tasks/index.ts';
 import type { Write, WriteContext } from '../../../runtime/write-context.ts';
+import { admit } from '../../../services/admission/index.ts';
 import { withRolledBackImage } from '../../../services/update/index.ts';
-import { serviceCreation, serviceUpdate } from '../../../services/writes/index.ts';
+import { admittedCreation, admittedUpdate } from '../../../services/writes/index.ts';
 import { hasPin, specFor } from '../revisions/compare.ts';
 import { withReleaseCheck } from './release-checks.ts';
 
@@ -49,16 +50,16 @@ export function writeService(
     // The live service may run an image that a user has uploaded. A revision that pins no image must not inherit it,
     // because the revision may have more privileges than that image has ever had.
     discardsUpload: true,
-    permissions: undefined,
-    isAccepted: true,
     skipsCanary: isRollback,
     routeOwners,
   } as const;
   const isForced = restarts || (live !== undefined && leavesKeptCompletion(live, desired));
+  const spec = live === undefined ? desired.Spec : specFor(live, desired, isForced ? 1 : 0);
+  const admitted = admit({ view, origin: 'rollout', live, spec });
   const write =
     live === undefined
-      ? serviceCreation(view, { ...request, spec: desired.Spec }, context)
-      : serviceUpdate(view, live, { ...request, spec: specFor(live, desired, isForced ? 1 : 0) }, context);
+      ? admittedCreation(view, admitted, request, context)
+      : admittedUpdate(view, live, admitted, request, context);
   const [put] = write.transaction.changes;
   assert(put?.kind === 'put' && put.table === 'service', 'the write of a service starts with the service');
   const written = isRollback ? asRollback(view, put.object, live, desired) : put.object;

@@ -9,15 +9,15 @@ import {
 } from '../../../../../model/index.ts';
 import { type Finding, refusal, warning } from '../../../../runtime/write-context.ts';
 import { nameOfSpec } from '../../revisions/lookup.ts';
-import { type ProposedRevision, withFindings } from '../proposed-revision.ts';
+import type { ProposedRevision } from '../proposed-revision.ts';
 
-export function withIpv6Choice(proposed: ProposedRevision): ProposedRevision {
+export function ipv6Findings(proposed: ProposedRevision): Finding[] {
   const { view, content, kept } = proposed;
   const undecided = content.Services.map(({ Spec }) => Spec).filter(
     (spec) =>
       spec.Labels?.[IPV6_LABEL] === undefined && portsOnAllAddresses(spec).length > 0 && !kept?.has(nameOfSpec(spec)),
   );
-  if (undecided.length === 0) return proposed;
+  if (undecided.length === 0) return [];
   const nodes = [...view.list('node')];
   const findings = undecided.flatMap((spec): Finding[] => {
     const name = nameOfSpec(spec);
@@ -26,7 +26,7 @@ export function withIpv6Choice(proposed: ProposedRevision): ProposedRevision {
     const message = `${name}: its published ports serve only IPv4 clients; to serve IPv6 clients too, who then all have one private address, add the label ${IPV6_LABEL}: "true"`;
     return nodes.some((node) => dataPathAddressOf(node)?.includes(':')) ? [warning('setting', name, message)] : [];
   });
-  return withFindings(proposed, findings);
+  return findings;
 }
 
 function hasIpv6({ Description }: Node): boolean {

@@ -20,7 +20,7 @@ import { type Finding, finding, type Warning, warning } from '../../../../runtim
 import { mountsOf } from '../../../../volumes/records/index.ts';
 import { nameOfSpec, servicesOfStack, stackOfSpec } from '../../revisions/lookup.ts';
 import { dnsNamesOf, settingsOf, wordsOf } from '../../revisions/service-names.ts';
-import { type ProposedRevision, withFindings } from '../proposed-revision.ts';
+import type { ProposedRevision } from '../proposed-revision.ts';
 import { gatewayNamesOf, isLoopbackHost, logAddressOf } from './node-local-calls.ts';
 import { isProxy, isProxyBackend, listNames } from './single-host-needs.ts';
 
@@ -33,7 +33,7 @@ const MAX_EXAMINED_DEPENDENCIES = 100;
 /** Matches the images that are named after a proxy but forward no requests, such as `traefik/whoami`. */
 const PROXY_HELPER = /whoami|companion|docker-gen/;
 
-export function withConnectionWarnings(proposed: ProposedRevision): ProposedRevision {
+export function connectionFindings(proposed: ProposedRevision): Finding[] {
   const { content, kept } = proposed;
   const warnings = [
     ...dependencyWarnings(content),
@@ -41,10 +41,7 @@ export function withConnectionWarnings(proposed: ProposedRevision): ProposedRevi
     ...proxyWarnings(content),
     ...logAddressWarnings(content),
   ];
-  return withFindings(
-    proposed,
-    warnings.filter(({ subject }) => !kept?.has(subject)),
-  );
+  return warnings.filter(({ subject }) => !kept?.has(subject));
 }
 
 /** Returns the IDs of the networks on which a service can reach others by name. */

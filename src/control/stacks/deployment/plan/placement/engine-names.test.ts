@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { RouteWorld } from '../../../../../../test/support/control/route-world.ts';
 import type { ServiceSpec } from '../../../../../model/index.ts';
 import { requestedRevision } from '../proposed-revision.ts';
-import { withEngineNameRefusals } from './engine-names.ts';
+import { engineNameRefusals } from './engine-names.ts';
 
 interface Sketch {
   readonly on: readonly string[];
@@ -35,7 +35,7 @@ function refusals(stack: string, services: Record<string, Sketch>, EngineVersion
   });
   world.apply([{ preconditions: [], changes }]);
   const own = specs.filter(isOwn).map((Spec) => ({ Spec, DependsOn: [] }));
-  return withEngineNameRefusals(requestedRevision(world.view, stack, own)).findings.map(({ message }) => message);
+  return engineNameRefusals(requestedRevision(world.view, stack, own)).map(({ message }) => message);
 }
 
 const prod_web: Sketch = { on: ['prod', 'lan', 'proxy'], port: true };

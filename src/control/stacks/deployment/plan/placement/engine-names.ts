@@ -23,7 +23,7 @@ import { constraintsOf } from '../../../../replicas/tasks/index.ts';
 import { type Finding, finding, type Write } from '../../../../runtime/write-context.ts';
 import { nameOfSpec, stackOfSpec } from '../../revisions/lookup.ts';
 import { wordsOf } from '../../revisions/service-names.ts';
-import { type ProposedRevision, withFindings } from '../proposed-revision.ts';
+import type { ProposedRevision } from '../proposed-revision.ts';
 
 /** A service with its names in lowercase. */
 interface NamedService {
@@ -49,11 +49,11 @@ export function hasDockerEngine({ Description }: Node): boolean {
   return Description?.Engine?.EngineVersion?.includes('+ruche.') === false;
 }
 
-export function withEngineNameRefusals(proposed: ProposedRevision): ProposedRevision {
+export function engineNameRefusals(proposed: ProposedRevision): Finding[] {
   const { view, stack, content, kept } = proposed;
   const specs = content.Services.map(({ Spec }) => Spec);
   const refusals = checkStack(view, stack, specs).filter(({ subject }) => !kept?.has(subject));
-  return withFindings(proposed, refusals);
+  return refusals;
 }
 
 /**

@@ -3,17 +3,17 @@
  * ports already, but a variable, an option or a configuration file can choose any other.
  */
 import { databaseOf, describePortRefusal, portsOnAllAddresses } from '../../../../../model/index.ts';
-import { finding } from '../../../../runtime/write-context.ts';
+import { type Finding, finding } from '../../../../runtime/write-context.ts';
 import { nameOfSpec } from '../../revisions/lookup.ts';
 import type { DeployRequest } from '../inputs.ts';
-import { type ProposedRevision, withFindings } from '../proposed-revision.ts';
+import type { ProposedRevision } from '../proposed-revision.ts';
 import type { ImagePaths } from '../volumes/implicit-volumes.ts';
 
-export function withDatabasePortRefusals(
+export function databasePortRefusals(
   proposed: ProposedRevision,
   { sent }: DeployRequest,
   images: ReadonlyMap<string, ImagePaths> | undefined,
-): ProposedRevision {
+): Finding[] {
   const requests = new Map(sent.Services?.map((service) => [nameOfSpec(service.Spec ?? {}), service]));
   const refusals = proposed.content.Services.flatMap(({ Spec }) => {
     const name = nameOfSpec(Spec);
@@ -25,5 +25,5 @@ export function withDatabasePortRefusals(
       return finding('refusal', 'setting', name, `${name}: ${message}`);
     });
   });
-  return withFindings(proposed, refusals);
+  return refusals;
 }

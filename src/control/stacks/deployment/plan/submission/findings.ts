@@ -3,6 +3,7 @@ import { fnv1a64 } from '../../../../../base/index.ts';
 import type { StoredStack } from '../../../../../model/index.ts';
 import { controlError } from '../../../../errors.ts';
 import { type Finding, findingsAbout } from '../../../../runtime/write-context.ts';
+import { listRefusals } from '../../../../services/admission/index.ts';
 import { latestRecord } from '../../revisions/lookup.ts';
 
 /** Further notes are repeated in every plan, because a deployment rewrites its stack at every step. */
@@ -25,10 +26,7 @@ const INCIDENT_CODES: ReadonlySet<Finding['code']> = new Set([
  */
 export function enforceRefusals(findings: readonly Finding[]): void {
   const refusals = findings.filter(({ severity }) => severity === 'refusal');
-  const messages = [...new Set(refusals.map(({ message }) => message))];
-  if (messages.length === 0) return;
-  const lines = messages.length === 1 ? messages : [`the plan is refused for ${messages.length} reasons:`, ...messages];
-  throw controlError('stack-conflict', { reason: lines.join('\n  ') });
+  if (refusals.length > 0) throw controlError('stack-conflict', { reason: listRefusals(refusals, 'the plan') });
 }
 
 function isLastingNote({ severity, code }: Finding): boolean {

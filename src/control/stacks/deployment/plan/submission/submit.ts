@@ -32,6 +32,8 @@ import { baselineWarnings, crashWarnings, takeBaseline } from '../../rollout/hea
 import { DEFAULT_TIMEOUT_MS, initialProgress } from '../../rollout/progress.ts';
 import { readRolloutState } from '../../rollout/rollout-state.ts';
 import { checkDistinctRoutes } from '../../rollout/route-order.ts';
+import { originOf } from '../admission/admit-services.ts';
+import { reviewRevision } from '../admission/revision-rules.ts';
 import { describePlannedData } from '../effects/change-effects.ts';
 import { dryRunWrites } from '../effects/dry-run.ts';
 import { outageWarnings } from '../effects/outage-warnings.ts';
@@ -40,11 +42,9 @@ import { planRegrouping } from '../placement/regrouping.ts';
 import type { ProposedRevision } from '../proposed-revision.ts';
 import { chooseFallback, findLeftovers, isStackReady, touchedData, withAdoptedData } from '../rollback/fallback.ts';
 import { describeNewPasswords, withNewPasswords } from '../rollback/new-passwords.ts';
-import { convertedDataWarnings, missingImageRefusals, repeatedRunQuestions } from '../rollback/rollback-warnings.ts';
 import { dataStopsOf, freeSpaceNotes, planData } from '../volumes/data-steps.ts';
 import { planDatabases } from '../volumes/database-files.ts';
-import { checkNoRecovery, checkNoRestore, findUnusableData } from '../volumes/existing-volumes.ts';
-import { returningCopyQuestions } from '../volumes/written-files.ts';
+import { checkNoRecovery, checkNoRestore } from '../volumes/existing-volumes.ts';
 import { endEarlierDeployment, lockAgainstOperations } from './earlier-deployment.ts';
 import { enforceRefusals, noteDigests, notesOfChecks } from './findings.ts';
 import { withLoginChanges } from './login-changes.ts';
@@ -118,9 +118,11 @@ export function decideSubmission(
     inputs.databases,
     upgradedData(request),
   );
-  enforceRefusals(aboutDatabases);
-  // A request that changes nothing is not refused. Any other is, by `checkRevision`.
-  const accepted = [...proposed.findings, ...aboutDatabases].filter(({ severity }) => severity !== 'refusal');
+  const ofRules = reviewRevision(originOf(view, request), { proposed, request, inputs, changes, upgrades: Upgrades });
+  const reviewed = [...proposed.findings, ...aboutDatabases, ...ofRules];
+  // A request that changes nothing is refused only for its databases.
+  if (aboutDatabases.some(({ severity }) => severity === 'refusal')) enforceRefusals(reviewed);
+  const accepted = reviewed.filter(({ severity }) => severity !== 'refusal');
   const locations = findingsAbout('note', name, { data: describePlannedData(view, changes) });
   const common = [...accepted, ...locations, ...regroupings];
   const tracksData = origin === 'deploy' && !proposed.kept?.size;
@@ -137,7 +139,8 @@ export function decideSubmission(
       findings: [...common, ...crashWarnings(view, changes, now)],
     };
 
-  checkRevision(proposed, changes, volumeSteps);
+  checkRoutes(proposed);
+  enforceRefusals(reviewed);
   const { canaries, warnings: writeWarnings } = dryRunWrites(proposed, changes, inputs);
   const { baselines, checks, warnings: gaps } = planComparison(proposed, stored, changes, inputs);
   const findings: Finding[] = [
@@ -147,12 +150,6 @@ export function decideSubmission(
     ...writeWarnings.map(withNamedSubject),
     ...findingsAbout('note', name, { data: describeNewPasswords(running, fallback) }),
   ];
-  if (origin === 'rollback')
-    findings.push(
-      ...convertedDataWarnings(proposed, changes),
-      ...changes.flatMap((change) => repeatedRunQuestions(view, change)),
-      ...changes.flatMap(returningCopyQuestions),
-    );
   const baseline = takeBaseline(proposed, changes, fallback?.lastGood ?? fallback?.content, now);
   findings.push(...warningsAbout(name, { 'deployment-ended': earlier.warnings }));
   findings.push(...baselineWarnings(baseline), ...blockedUpdateWarnings(view, name, changes));
@@ -262,20 +259,11 @@ function isAlreadyRunning(
   return hasSameRecord(running, content) && hasSameServices && isStackReady(view, stack, now);
 }
 
-/** Throws if the routes of a revision conflict, or if planning has found a reason to refuse it. */
-function checkRevision(
-  proposed: ProposedRevision,
-  changes: readonly ServiceChange[],
-  steps: readonly VolumeStep[],
-): void {
-  const { view, stack, origin, content } = proposed;
+/** Throws if the routes of a revision conflict. */
+function checkRoutes({ stack, origin, content }: ProposedRevision): void {
   const specs = content.Services.map(({ Spec }) => Spec);
   checkDistinctRoutes(content.Services);
   if (origin === 'deploy') checkAuthServices(stack, specs);
-  const isRestoring = steps.some(({ Kind }) => Kind === 'restore');
-  const findings = [...proposed.findings, ...(isRestoring ? [] : findUnusableData(view, changes))];
-  if (origin === 'rollback') findings.push(...missingImageRefusals(proposed, changes));
-  enforceRefusals(findings);
 }
 
 /**

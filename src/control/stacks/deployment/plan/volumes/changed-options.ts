@@ -12,15 +12,15 @@ import {
 } from '../../../../../model/index.ts';
 import type { View } from '../../../../../store/index.ts';
 import { constraintsOf } from '../../../../replicas/tasks/index.ts';
-import { finding } from '../../../../runtime/write-context.ts';
+import { type Finding, finding } from '../../../../runtime/write-context.ts';
 import { mountsOf } from '../../../../volumes/records/index.ts';
 import { nameOfSpec, servicesOfStack } from '../../revisions/lookup.ts';
-import { type ProposedRevision, withFindings } from '../proposed-revision.ts';
+import type { ProposedRevision } from '../proposed-revision.ts';
 
 /** Each task gets a new volume under such a name. */
 const NAME_PER_TASK = /\.Task\.(ID|Name)/;
 
-export function withVolumeOptionRefusals(proposed: ProposedRevision): ProposedRevision {
+export function volumeOptionRefusals(proposed: ProposedRevision): Finding[] {
   const { view, stack, content } = proposed;
   const live = servicesOfStack(view, stack);
   const refusals = content.Services.flatMap(({ Spec }) => {
@@ -32,7 +32,7 @@ export function withVolumeOptionRefusals(proposed: ProposedRevision): ProposedRe
       return finding('refusal', 'driver', name, `${name}: ${problem}; ${advice}`);
     });
   });
-  return withFindings(proposed, refusals);
+  return refusals;
 }
 
 function changedVolumes(view: View, service: Service, spec: ServiceSpec): string[] {

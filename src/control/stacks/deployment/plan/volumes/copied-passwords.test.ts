@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { ComposeWorld, POSTGRES } from '../../../../../../test/support/control/compose-world.ts';
 import { operationCreation, planRestore } from '../../../../data/operations/index.ts';
 import type { ProposedRevision } from '../proposed-revision.ts';
-import { withCopiedPasswordRefusals } from './copied-passwords.ts';
+import { copiedPasswordRefusals } from './copied-passwords.ts';
 
 const db = { volumes: [`data:${POSTGRES.dataDirectory}`], environment: { POSTGRES_PASSWORD: 'live' } };
 
@@ -24,7 +24,7 @@ test.each([
   const live = JSON.stringify(world.named('db').Spec);
   const Spec = JSON.parse(live.replaceAll('shop', 'staging').replace('=live', `=${password}`));
   const proposed = { view: world.view, content: { Services: [{ Spec }] }, findings: [] } as unknown as ProposedRevision;
-  expect(withCopiedPasswordRefusals(proposed).findings.map(({ message }) => message)).toEqual(refusals);
+  expect(copiedPasswordRefusals(proposed).map(({ message }) => message)).toEqual(refusals);
 });
 
 test('a volume forgets its source once a replica has it', () => {

@@ -21,7 +21,7 @@ import {
   type ServiceSpec,
 } from '../../../../../model/index.ts';
 import { type Finding, finding, refusal } from '../../../../runtime/write-context.ts';
-import { earlierDatabaseLabels } from '../../../../services/writes/index.ts';
+import { earlierDatabaseLabels } from '../../../../services/admission/index.ts';
 import { locateReplica, mountsOf } from '../../../../volumes/records/index.ts';
 import { nameOfSpec, servicesOfStack } from '../../revisions/lookup.ts';
 import { type ProposedRevision, withFindings } from '../proposed-revision.ts';
@@ -125,7 +125,7 @@ function refuseScratchData(spec: ServiceSpec, image: ImagePaths | undefined): Fi
 }
 
 /** Asks before a server that files its data under its hostname gets imported or adopted data, and a new hostname. */
-export function withHostnameQuestions(proposed: ProposedRevision, images: Images): ProposedRevision {
+export function hostnameQuestions(proposed: ProposedRevision, images: Images): Finding[] {
   const { view, stack, content } = proposed;
   const liveServices = servicesOfStack(view, stack);
   const questions = content.Services.flatMap(({ Spec }) => {
@@ -139,5 +139,5 @@ export function withHostnameQuestions(proposed: ProposedRevision, images: Images
     const message = `${name}: gets a new hostname, so it may not find its data in ${volumes}. ${COMPOSE_HOSTNAME_ADVICE}`;
     return finding('question', 'data-at-risk', name, message);
   });
-  return withFindings(proposed, questions);
+  return questions;
 }

@@ -1,9 +1,9 @@
 /** An engine copies the files of an image only into an empty volume. After that, the volume hides those of every later build. */
 import { dataNameOf, type Mount, type ServiceSpec } from '../../../../../model/index.ts';
-import { finding } from '../../../../runtime/write-context.ts';
+import { type Finding, finding } from '../../../../runtime/write-context.ts';
 import { implicitMounts, mayHaveData, mountsOf, targetOf } from '../../../../volumes/records/index.ts';
 import { nameOfSpec, servicesOfStack } from '../../revisions/lookup.ts';
-import { type ProposedRevision, withFindings } from '../proposed-revision.ts';
+import type { ProposedRevision } from '../proposed-revision.ts';
 import type { ImagePaths } from './implicit-volumes.ts';
 
 /** Returns the mounts that get the files of the image while they are empty. */
@@ -15,10 +15,10 @@ export function seededMounts(spec: ServiceSpec): Mount[] {
  * Asks if a build has changed files that a volume hides. Ruche cannot determine whether they are code, which the release should
  * replace, or the initial state of data, which it must keep. Like Compose, it keeps them.
  */
-export function withHiddenFileWarnings(
+export function hiddenFileQuestions(
   proposed: ProposedRevision,
   images: ReadonlyMap<string, ImagePaths> | undefined,
-): ProposedRevision {
+): Finding[] {
   const { view, stack, content } = proposed;
   const liveMounts = [...servicesOfStack(view, stack).values()].flatMap(({ Spec }) => mountsOf(Spec));
   // A network volume has no record.
@@ -40,5 +40,5 @@ export function withHiddenFileWarnings(
       return finding('question', 'hidden-files', name, message);
     });
   });
-  return withFindings(proposed, questions);
+  return questions;
 }

@@ -12,6 +12,7 @@ import { serviceWarnings } from '../../../../services/writes/service-warnings.ts
 import { unrestrictedCaller } from '../inputs.ts';
 import { planDeployment } from '../plan-deployment.ts';
 import { acceptStackRequest } from '../request/accept-request.ts';
+import { protectionFindings } from './protection.ts';
 
 const ALL = { standby: '10s', snapshots: '48h', backup: '@daily' };
 const service = (volumes: string[], deploy = {}) => ({ image: 'app:1', restart: 'always', volumes, deploy });
@@ -41,7 +42,7 @@ function plan(services: object, protection?: object, fields: StackRequest = {}) 
   const byKey = (describe: (labels: Readonly<Record<string, string>>) => string | undefined) =>
     Object.fromEntries(specs.map(({ Name = '', Labels = {} }) => [Name.replace('shop_', ''), describe(Labels)]));
   const messagesOf = (kind: string) =>
-    proposed.findings
+    [...proposed.findings, ...protectionFindings(proposed, sent.Protection)]
       .filter((each) => (each.isWarning ? 'warning' : each.severity) === kind)
       .map(({ message }) => message);
   return {

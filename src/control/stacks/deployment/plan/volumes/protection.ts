@@ -202,10 +202,7 @@ function findClaimingHosts(view: View, records: readonly VolumeRecord[]): Set<st
  * Refuses data that `x-ruche` or a label cannot protect, and names the other services that lack the protection of the rest. It must
  * run after all steps that add such labels.
  */
-export function withProtectionWarnings(
-  proposed: ProposedRevision,
-  protection: StackProtection | undefined,
-): ProposedRevision {
+export function protectionFindings(proposed: ProposedRevision, protection: StackProtection | undefined): Finding[] {
   const specs = specsOf(proposed);
   const gaps = describeProtectionGaps(specs).map(({ service, message }) => warning('half-protected', service, message));
   const live = [...servicesOfStack(proposed.view, proposed.stack).values()].map(({ Spec }) => Spec);
@@ -228,7 +225,7 @@ export function withProtectionWarnings(
     ...refuseSeparateBackups(proposed, protection),
     ...refuseIdleDrill(proposed, protection),
   ];
-  return withFindings(proposed, [...refusals, ...gaps, ...separate, ...notes]);
+  return [...refusals, ...gaps, ...separate, ...notes];
 }
 
 function refuseUnprotectedData(proposed: ProposedRevision, protection: StackProtection | undefined): Finding[] {
@@ -240,7 +237,7 @@ function refuseUnprotectedData(proposed: ProposedRevision, protection: StackProt
 }
 
 /** Refuses a service from before version 0.7 whose backups lack its files, until its file says whether they should. */
-export function withDumpChoice(proposed: ProposedRevision): ProposedRevision {
+export function dumpChoiceRefusals(proposed: ProposedRevision): Finding[] {
   const { view, stack, kept } = proposed;
   const liveServices = servicesOfStack(view, stack);
   const { reason, line } = describeDumpChoice();
@@ -250,7 +247,7 @@ export function withDumpChoice(proposed: ProposedRevision): ProposedRevision {
     const isUndecided = live !== undefined && !kept?.has(name) && hasInheritedDump(view, { ...live, Spec });
     return isUndecided ? refusal('half-protected', name, reason, line) : [];
   });
-  return withFindings(proposed, refusals);
+  return refusals;
 }
 
 function hasNoSnapshotSupport(view: View): boolean {
