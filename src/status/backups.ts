@@ -31,13 +31,12 @@ import {
   rebuildsVolumes,
   type SavedSnapshot,
   snapshotMounts,
-  stackOfClone,
   subjectOfOperation,
   targetsWithoutBackup,
   timestamp,
   type VolumeOperation,
 } from '../model/index.ts';
-import type { View } from '../store/index.ts';
+import { stackCountsFor, type View } from '../store/index.ts';
 import { drillProblems } from './clones.ts';
 import { recoveryProblems } from './recovery.ts';
 
@@ -212,8 +211,7 @@ export function backupWarnings(
   for (const operation of listOperations(view).filter((each) => !isReportedAsFailover(each))) {
     const { ID, Spec, Status } = operation;
     if (hasOperationEnded(operation) || permissions?.views(Spec.Stack) === false) continue;
-    // The command that has made a clone shows its progress and its errors.
-    if (stackOfClone(Spec.Stack) !== undefined) continue;
+    if (!stackCountsFor(view, Spec.Stack, 'status')) continue;
     const what = `${nameOfOperation(operation)} of ${subjectOfOperation(operation)}`;
     const Key = `${changesNode(Spec.Source) ? 'move' : 'restore'}/${ID}`;
     const stack = Spec.Stack && { Stack: Spec.Stack };

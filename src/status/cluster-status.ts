@@ -1,13 +1,6 @@
 import { compareText, formatList, type Instant, trueFirst } from '../base/index.ts';
 import type { ClusterStatus, ServiceSummary } from '../contract/index.ts';
-import {
-  addressWarning,
-  deliveryProblems,
-  isPreview,
-  stackOf,
-  toleratedConditions,
-  visibleView,
-} from '../control/index.ts';
+import { addressWarning, deliveryProblems, stackOf, toleratedConditions, visibleView } from '../control/index.ts';
 import { isSettled, isUp, type ReplicaState, replicaState, replicasOf } from '../control/replicas/state/index.ts';
 import {
   type ClusterProblem,
@@ -31,7 +24,7 @@ import {
   withOwnHealth,
   workerHeartbeatPeriodMs,
 } from '../model/index.ts';
-import type { View } from '../store/index.ts';
+import { servicesFor, stackCountsFor, type View } from '../store/index.ts';
 import { acceptedRemedies } from './accepted-remedies.ts';
 import { autoscaleWarnings } from './autoscale.ts';
 import { backupWarnings } from './backups.ts';
@@ -223,9 +216,9 @@ function withRemedies(view: View, warning: ClusterStatus['Warnings'][number]): t
 /** Moves the warnings about previews to the end, and removes the key and the code that would mark them as problems. */
 function demotePreviews(view: View, warnings: Readonly<ClusterStatus['Warnings']>): ClusterStatus['Warnings'] {
   const ofPreviews = warnings
-    .filter(({ Stack }) => isPreview(view, Stack))
+    .filter(({ Stack }) => !stackCountsFor(view, Stack, 'health'))
     .map(({ Key: _key, ...warning }) => ({ ...warning, Code: 'preview' }));
-  return [...warnings.filter(({ Stack }) => !isPreview(view, Stack)), ...ofPreviews];
+  return [...warnings.filter(({ Stack }) => stackCountsFor(view, Stack, 'health')), ...ofPreviews];
 }
 
 function overloadProblems(manager: StatusSource): ClusterStatus['Warnings'] {
@@ -284,12 +277,11 @@ function* serviceStatuses(
 ): Generator<undefined, Pick<ClusterStatus, 'Services' | 'Rollouts'>> {
   const Services: ClusterStatus['Services'] = { Total: 0, RunningTasks: 0, Unconverged: [] };
   const Rollouts: ServiceSummary[] = [];
-  for (const { ID } of [...visibleView(manager.view(), permissions).list('service')]) {
+  for (const { ID } of servicesFor(visibleView(manager.view(), permissions), 'status')) {
     yield;
     const view = manager.view();
     const service = view.get('service', ID);
-    // The client of a one-off task reports its problems.
-    if (service === undefined || service.Internal.Run !== undefined) continue;
+    if (service === undefined) continue;
     const summary = summarizeService(view, service);
     Services.Total++;
     Services.RunningTasks += summary.RunningTasks;
@@ -297,7 +289,7 @@ function* serviceStatuses(
       Services.Unconverged.push({ ...entry, Remedies: acceptedRemedies(view, remediesOfService(view, ID)) });
     if (summary.Rollout?.UpdatedTasks !== undefined) Rollouts.push(summary);
   }
-  const isOrdinary = ({ Stack }: ServiceSummary) => !isPreview(manager.view(), Stack);
+  const isOrdinary = ({ Stack }: ServiceSummary) => stackCountsFor(manager.view(), Stack, 'health');
   const previewsLast = (a: ServiceSummary, b: ServiceSummary) =>
     trueFirst(isOrdinary(a), isOrdinary(b)) || byName(a, b);
   Services.Unconverged.sort((a, b) => previewsLast(a.Service, b.Service));

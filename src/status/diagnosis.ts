@@ -1,6 +1,6 @@
 import { formatList, trueFirst } from '../base/index.ts';
 import type { ClusterStatus, FailoverProgress } from '../contract/index.ts';
-import { describeRejoinedData, findRejoinedNode, isPreview, isUnusedButRequired, outageOf } from '../control/index.ts';
+import { describeRejoinedData, findRejoinedNode, isUnusedButRequired, outageOf } from '../control/index.ts';
 import {
   advise,
   type ClusterProblem,
@@ -17,7 +17,7 @@ import {
   remediesOf,
   type ServiceId,
 } from '../model/index.ts';
-import type { View } from '../store/index.ts';
+import { stackCountsFor, type View } from '../store/index.ts';
 import { describeProgress } from './failover-progress.ts';
 import { describeAuthOutage, hasLostOnlyDaemon } from './outages.ts';
 import { locksAtStart, remediesOfProblem } from './remedies.ts';
@@ -60,7 +60,7 @@ function findDiagnosis(
   const isRelated = (entry: Unconverged) =>
     outage === undefined || isOwn(entry) || (outage.Stack !== undefined && outage.Stack === entry.Service.Stack);
   const stopped = unconverged
-    .filter((entry) => isStopped(entry) && isRelated(entry) && !isPreview(view, entry.Service.Stack))
+    .filter((entry) => isStopped(entry) && isRelated(entry) && stackCountsFor(view, entry.Service.Stack, 'health'))
     .sort((a, b) => trueFirst(!isOwn(a), !isOwn(b)));
   const [lostNode] = stopped.flatMap(({ Service }) => lostNodesOf(view, Service.ID as ServiceId));
   if (lostNode !== undefined) {

@@ -1,6 +1,6 @@
 import { maskPasswords } from '../base/index.ts';
 import { type ClusterStatus, describeSource, quoteCommand } from '../contract/index.ts';
-import { type Findings, isPreview, stackOf } from '../control/index.ts';
+import { type Findings, stackOf } from '../control/index.ts';
 import {
   type ClusterProblem,
   nameOf,
@@ -9,7 +9,7 @@ import {
   stackId,
   withoutCommandOutput,
 } from '../model/index.ts';
-import type { View } from '../store/index.ts';
+import { servicesFor, stacksFor, type View } from '../store/index.ts';
 import { pastFailovers } from './failovers.ts';
 import { statusProblems } from './status-problems.ts';
 
@@ -34,13 +34,11 @@ function withoutSecrets<Problem extends ClusterProblem>(problem: Problem): Probl
   return { ...problem, Message: maskPasswords(withoutCommandOutput(problem.Message)) };
 }
 
-/** Lists the failed revisions of stacks and the services that have rolled back on their own, newest first. Previews are left out. */
+/** Lists the failed revisions of stacks and the services that have rolled back on their own, newest first. */
 function failedDeployments(view: View): Failure[] {
-  const revisions = [...view.list('stack')].flatMap(failedRevisions);
-  const updates = [...view.list('service')].flatMap((service) => failedUpdate(view, service) ?? []);
-  return [...revisions, ...updates]
-    .filter(({ Stack }) => !isPreview(view, Stack))
-    .sort((a, b) => Date.parse(b.At) - Date.parse(a.At));
+  const revisions = stacksFor(view, 'health').flatMap(failedRevisions);
+  const updates = servicesFor(view, 'health').flatMap((service) => failedUpdate(view, service) ?? []);
+  return [...revisions, ...updates].sort((a, b) => Date.parse(b.At) - Date.parse(a.At));
 }
 
 const outcomes: Readonly<Record<string, string>> = {

@@ -1,13 +1,6 @@
 import { formatList } from '../base/index.ts';
 import type { CatalogImage, ClusterStatus } from '../contract/index.ts';
-import {
-  availableManagers,
-  currentImages,
-  type ImageUse,
-  isPreview,
-  managersWithCopy,
-  neededImages,
-} from '../control/index.ts';
+import { availableManagers, currentImages, type ImageUse, managersWithCopy, neededImages } from '../control/index.ts';
 import {
   advise,
   type ClusterProblem,
@@ -17,7 +10,7 @@ import {
   type Permissions,
   toMessage,
 } from '../model/index.ts';
-import type { View } from '../store/index.ts';
+import { stackCountsFor, type View } from '../store/index.ts';
 
 type Uses = ReadonlyMap<string, readonly ImageUse[]>;
 
@@ -92,7 +85,7 @@ export function imageWarnings(
   for (const image of catalogImages(view, permissions)) {
     const { Name, Stack, ID, Copies, Failures, Services } = image;
     // The next deployment of a preview replaces a lost image, and its services report a missing one.
-    if (isPreview(view, Stack)) continue;
+    if (!stackCountsFor(view, Stack, 'health')) continue;
     // An image without an entry is being copied for the first time.
     if (Services.length === 0 || Copies.length > 1 || view.get('replicatedImage', ID) === undefined) continue;
     if (Copies.length === 1) {

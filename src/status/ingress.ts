@@ -35,7 +35,7 @@ import {
   type Service,
   serviceModeKind,
 } from '../model/index.ts';
-import type { View } from '../store/index.ts';
+import { servicesFor, type View } from '../store/index.ts';
 import { dnsZoneStatus } from './dns-zone.ts';
 import { floatingAddressStatus } from './floating-address.ts';
 import { type CertificateContext, certificateStatus } from './ingress-certificates.ts';
@@ -66,7 +66,7 @@ export function ingressStatus(view: View, visible: View, environment: IngressEnv
   const DNSZone = dnsZoneStatus(view);
   const { DNSProvider, ExternalAccount } = view.get('acmeAccount', ACME_ACCOUNT_ID)?.Internal ?? {};
   const defaultHost = settings?.DefaultCertificate;
-  const Routes = [...visible.list('service')]
+  const Routes = servicesFor(visible, 'status')
     .flatMap((service) => routeStatuses(view, service, certificateOf))
     .sort((a, b) => a.Host.localeCompare(b.Host) || a.Path.localeCompare(b.Path));
   return {

@@ -2,7 +2,7 @@ import { formatList } from '../base/index.ts';
 import { quoteCommand } from '../contract/index.ts';
 import { hasLeases } from '../control/index.ts';
 import { type ManagerProbe, nameOf, TASK_LEASE_MS } from '../model/index.ts';
-import { NO_LEADER_MESSAGE, type View } from '../store/index.ts';
+import { NO_LEADER_MESSAGE, servicesFor, type View } from '../store/index.ts';
 
 /**
  * Explains why this manager has no leader, given the probes of all other managers.
@@ -32,7 +32,7 @@ export function describeNoLeader(probes: readonly ManagerProbe[]): string {
 
 /** Says which of the services in a view stop on a node that has no contact with a quorum. */
 export function describeTasksWithoutLeader(view: View): string {
-  const leased = [...view.list('service')].filter((service) => hasLeases(view, service));
+  const leased = servicesFor(view, 'status').filter((service) => hasLeases(view, service));
   if (leased.length === 0) return 'Tasks keep running.';
   const services = formatList(leased.map((service) => nameOf('service', service)).sort());
   const seconds = TASK_LEASE_MS / 1000;

@@ -2,7 +2,7 @@ import { formatBytes, type Instant } from '../base/index.ts';
 import type { ClusterStatus } from '../contract/index.ts';
 import { stackOf, visibleView } from '../control/index.ts';
 import { errorReasonOf, isTerminal, nameOf, type Permissions, type Task } from '../model/index.ts';
-import type { View } from '../store/index.ts';
+import { servicesFor, type View } from '../store/index.ts';
 
 /** A job can succeed although it has lost a process, so it is reported for a day after its end. */
 const ENDED_REPORT_MS = 86_400_000;
@@ -22,7 +22,7 @@ export function oomKillWarnings(
     if (!Status.ContainerStatus?.HasOomKill || errorReasonOf(Status) === 'exit-out-of-memory') return false;
     return !isTerminal(Status.State) || (Status.State === 'complete' && now - Internal.AppliedAt < ENDED_REPORT_MS);
   };
-  return [...visibleView(view, permissions).list('service')].flatMap((service) => {
+  return servicesFor(visibleView(view, permissions), 'status').flatMap((service) => {
     const task = [...view.tasksOfService(service.ID)].find(hasLostChild);
     if (task === undefined) return [];
     const limit = view.template(service.ID, task.Internal.SpecVersion)?.Spec.Resources?.Limits?.MemoryBytes;

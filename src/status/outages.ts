@@ -27,7 +27,7 @@ import {
   stackId,
   unreachablePeersOf,
 } from '../model/index.ts';
-import type { View } from '../store/index.ts';
+import { servicesFor, type View } from '../store/index.ts';
 
 /** For this long after the rollback of a failed release, the status suspects its data as the cause of errors. */
 const RECENT_ROLLBACK_MS = 60 * 60_000;
@@ -79,7 +79,7 @@ export function errorProblems(view: View, visible: View, now: Instant): ClusterP
     ({ ServiceID }) => ServiceID,
   );
   const problems: ClusterProblem[] = [];
-  for (const service of visible.list('service')) {
+  for (const service of servicesFor(visible, 'status')) {
     const name = nameOf('service', service);
     const Stack = stackOf(service);
     const add = (Key: string, Message: string) => problems.push({ Key, Message, ...(Stack && { Stack }) });

@@ -19,7 +19,7 @@ import {
   toMessage,
   type User,
 } from '../model/index.ts';
-import type { View } from '../store/index.ts';
+import { servicesFor, type View } from '../store/index.ts';
 
 /** The lists in which a node that supports user namespaces reports the services whose tasks have none. */
 const REPORTED_GAPS = [
@@ -104,7 +104,7 @@ function gapWarnings(nodes: readonly Node[]): string[] {
 
 /** An operator can run any code in these services, and none of their options shows that it runs as the node's root. */
 function olderServiceWarnings(view: View): string[] {
-  const older = [...view.list('service')].filter(
+  const older = servicesFor(view, 'status').filter(
     ({ Spec }) => predatesUserNamespaces(Spec) && findHostUserOption(Spec) === undefined,
   );
   if (older.length === 0) return [];

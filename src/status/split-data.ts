@@ -11,13 +11,13 @@ import {
   unsharedData,
   type VolumeRecord,
 } from '../model/index.ts';
-import type { View } from '../store/index.ts';
+import { servicesFor, type View } from '../store/index.ts';
 
 type Warnings = ClusterStatus['Warnings'];
 
 /** Reports the services whose replicas have split their data between nodes. With required affinity, that makes the cluster degraded. */
 export function splitDataWarnings(view: View, permissions: Permissions | undefined): Warnings {
-  return [...visibleView(view, permissions).list('service')]
+  return servicesFor(visibleView(view, permissions), 'status')
     .filter(({ Spec }) => serviceModeKind(Spec) === 'replicated')
     .flatMap((service) => {
       const Stack = stackOf(service);

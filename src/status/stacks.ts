@@ -2,19 +2,18 @@ import { formatList, type Instant } from '../base/index.ts';
 import type { Remedy } from '../contract/index.ts';
 import { canRollBack, latestRecord, servicesOfStack, variableStatuses } from '../control/index.ts';
 import { advise, type ClusterProblem, orRun, type Permissions, stackOfClone, toMessage } from '../model/index.ts';
-import type { View } from '../store/index.ts';
+import { stacksFor, type View } from '../store/index.ts';
 
 const SHORTENED_HISTORY_WARNING_MS = 24 * 60 * 60_000;
 
-/** Returns a warning for each visible stack that a failed deployment has left between two revisions. Previews are expected to fail. */
+/** Returns a warning for each visible stack that a failed deployment has left between two revisions. */
 export function stackProblems(
   view: View,
   permissions: Permissions | undefined,
 ): Array<ClusterProblem & { Remedies: Remedy[] }> {
-  return Array.from(view.list('stack')).flatMap((stack) => {
+  return stacksFor(view, 'health').flatMap((stack) => {
     const { Name } = stack.Spec;
     const { State, Number: revision } = latestRecord(stack);
-    if (stack.Preview !== undefined) return [];
     if (State !== 'failed' && State !== 'rollback-failed') return [];
     if (permissions?.views(Name) === false || servicesOfStack(view, Name).size === 0) return [];
     const outcome = State === 'failed' ? 'was not rolled back' : 'so did its rollback';
@@ -60,9 +59,9 @@ export function shortenedHistoryWarnings(
   permissions: Permissions | undefined,
   now: Instant,
 ): Array<{ Message: string; Stack: string }> {
-  return Array.from(view.list('stack')).flatMap(({ Spec: { Name }, History, HistoryShortened, Preview }) => {
+  return stacksFor(view, 'health').flatMap(({ Spec: { Name }, History, HistoryShortened }) => {
     if (HistoryShortened === undefined || now - HistoryShortened.At > SHORTENED_HISTORY_WARNING_MS) return [];
-    if (Preview !== undefined || permissions?.views(Name) === false) return [];
+    if (permissions?.views(Name) === false) return [];
     const cause = `${HistoryShortened.Manager} was low on disk space`;
     const advice = 'to keep more, free up space or enlarge the disk';
     const Message = `stack ${Name} has lost old revisions and keeps ${History.length}, because ${cause}: ${advice}`;

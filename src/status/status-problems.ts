@@ -1,7 +1,7 @@
 import { type ClusterStatus, commandOf, type NodeSummary } from '../contract/index.ts';
-import { isPreview, type ObservedProblem } from '../control/index.ts';
+import type { ObservedProblem } from '../control/index.ts';
 import type { Remedy } from '../model/index.ts';
-import type { View } from '../store/index.ts';
+import { stackCountsFor, type View } from '../store/index.ts';
 import { isAccepted } from './accepted-remedies.ts';
 
 /** Tasks normally take a while to pull their image and start, and a rolling update is missing some of them throughout. */
@@ -34,7 +34,7 @@ export function statusProblems(view: View, status: Omit<ClusterStatus, 'ClusterI
     })),
     ...Services.Unconverged.map(serviceProblem),
   ];
-  return problems.filter(({ Stack }) => !isPreview(view, Stack));
+  return problems.filter(({ Stack }) => stackCountsFor(view, Stack, 'health'));
 }
 
 /** A restart is refused while it would spread the failed update to the old tasks. */

@@ -40,6 +40,7 @@ export { checkFeatureLevel, requireFeature } from './feature-gate.ts';
 export { SecondaryIndexes } from './indexes/secondary-indexes.ts';
 export { TaskIndex } from './indexes/task-index.ts';
 export { withTaskPatches } from './patch.ts';
+export { roleOfStack, serviceCountsFor, servicesFor, stackCountsFor, stacksFor } from './roles.ts';
 export { Store } from './store.ts';
 export { idOf, type TableName, type Tables, templateKey, type WritableTable } from './tables.ts';
 export type { View } from './view.ts';

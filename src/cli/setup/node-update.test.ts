@@ -10,9 +10,3 @@ test('a drain warns about a release only if the node runs tasks of its stack', (
     expect.stringContaining('shop is being deployed'),
   ]);
 });
-
-test('a clone is no reason to confirm a drain', () => {
-  const Stack = 'shop--clone-0a1b2c';
-  const effect = { ServiceID: 'db', Tasks: 1, Outcome: 'pending', Reason: 'no node' } as const;
-  expect(describeDrainRisks([effect], [{ ID: 'db', Name: `${Stack}_db`, Stack }], [Stack])).toEqual([]);
-});

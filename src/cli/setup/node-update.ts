@@ -2,7 +2,7 @@ import { type Command, InvalidArgumentError, Option } from 'commander';
 import { messageOf } from '../../base/index.ts';
 import { type DaemonAddress, fetchApi } from '../../client/index.ts';
 import { type DrainEffect, type ServiceSummary, v1 } from '../../contract/index.ts';
-import { COMMAND, commandOf, isInProgress, type Node, nameOf, SSH_LABEL, stackOfClone } from '../../model/index.ts';
+import { COMMAND, commandOf, isInProgress, type Node, nameOf, SSH_LABEL } from '../../model/index.ts';
 import { getNode, updateNode } from '../../provision/index.ts';
 import { announceManagers, watchEndpointName } from '../access/endpoint-names.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from '../shared/connection.ts';
@@ -116,10 +116,8 @@ export function describeDrainRisks(
   deploying: readonly string[],
 ): string[] {
   const serviceOf = (id: string) => services.find(({ ID }) => ID === id);
-  // A drain ends a clone, which has nothing to lose.
-  const lasting = effects.filter(({ ServiceID }) => stackOfClone(serviceOf(ServiceID)?.Stack) === undefined);
-  const harmful = lasting.filter(({ Outcome }) => Outcome === 'pending' || Outcome === 'moves-without-data');
-  const stacks = new Set(lasting.map(({ ServiceID }) => serviceOf(ServiceID)?.Stack));
+  const harmful = effects.filter(({ Outcome }) => Outcome === 'pending' || Outcome === 'moves-without-data');
+  const stacks = new Set(effects.map(({ ServiceID }) => serviceOf(ServiceID)?.Stack));
   return [
     ...harmful.map(({ ServiceID, Outcome, Reason }) => {
       const effect = Outcome === 'pending' ? 'stops and cannot move' : 'moves without its data';

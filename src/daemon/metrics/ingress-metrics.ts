@@ -2,7 +2,7 @@ import { desiredCertificate } from '../../control/index.ts';
 import { hostClaims, RESPONSE_TIME_BOUNDS_MS } from '../../model/index.ts';
 import type { ServiceTraffic } from '../../node/index.ts';
 import { routeNeedsTasks, routeStatuses } from '../../status/index.ts';
-import type { View } from '../../store/index.ts';
+import { servicesFor, type View } from '../../store/index.ts';
 import { counter, gauge } from './metric.ts';
 import type { Metric, Sample } from './text-format.ts';
 
@@ -43,7 +43,7 @@ function histogramOf({ service, stack, responseTimes }: ServiceTraffic): Sample[
 
 /** Returns the metrics of the certificates that routes use. */
 export function certificateMetrics(view: View): Metric[] {
-  const hosts = new Set([...view.list('service')].flatMap(({ Spec }) => hostClaims(Spec).map(({ host }) => host)));
+  const hosts = new Set(servicesFor(view, 'status').flatMap(({ Spec }) => hostClaims(Spec).map(({ host }) => host)));
   const expiries: Sample[] = [];
   const renewals: Sample[] = [];
   const failures: Sample[] = [];
@@ -69,7 +69,7 @@ export function certificateMetrics(view: View): Metric[] {
 
 /** Returns the number of tasks behind each route that needs any. */
 export function routeMetric(view: View): Metric {
-  const samples = [...view.list('service')]
+  const samples = servicesFor(view, 'status')
     .flatMap((service) => routeStatuses(view, service, () => undefined))
     .filter(routeNeedsTasks)
     .map(({ Host, Path, Service, Stack = '', Tasks }) => ({

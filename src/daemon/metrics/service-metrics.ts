@@ -1,7 +1,7 @@
 import { describeMissingPrimary, needsPrimary } from '../../control/replicas/tasks/index.ts';
 import { autoscalePolicy, runStates, type UpdateState } from '../../model/index.ts';
 import { summarizeService } from '../../status/index.ts';
-import type { Commit, View } from '../../store/index.ts';
+import { type Commit, servicesFor, type View } from '../../store/index.ts';
 import { counter, gauge } from './metric.ts';
 import type { Metric } from './text-format.ts';
 
@@ -42,7 +42,7 @@ export class RestartCounts {
 
 /** Returns the replica counts, the update state and the restarts of each service. */
 export function serviceMetrics(view: View, restarts: RestartCounts): Metric[] {
-  const services = Array.from(view.list('service'), (service) => {
+  const services = servicesFor(view, 'status').map((service) => {
     const summary = summarizeService(view, service);
     const { Cron, Autoscale } = service.Internal;
     return {

@@ -4,6 +4,7 @@ export * from './kinds.ts';
 export * from './permissions.ts';
 export * from './port-claims.ts';
 export * from './preview-name.ts';
+export * from './service-role.ts';
 export * from './token-scope.ts';
 export * from './trust.ts';
 export * from './volume-claims.ts';

@@ -1,7 +1,8 @@
 // The dashboard imports this file, so it must import only types and files with the same rule.
 import { parseRouteHost } from '../address/host-name.ts';
 import type { Grant, Privilege } from './grant.ts';
-import { parentStackOf, stackOfClone } from './preview-name.ts';
+import { parentStackOf } from './preview-name.ts';
+import { roleCountsFor, roleOfStackName } from './service-role.ts';
 
 interface GrantOwner {
   readonly Name: string;
@@ -90,9 +91,8 @@ export class Permissions {
    * administrators, and to the caller who was authorized for it. A grant for previews never covers one.
    */
   #covers(grant: Grant, stack: string | undefined): boolean {
-    const original = stackOfClone(stack);
-    if (stack === undefined || original === undefined) return covers(grant, stack);
-    return grant.Role === 'admin' || (this.#clones.includes(stack) && covers(grant, original));
+    if (stack === undefined || roleCountsFor(roleOfStackName(stack), 'viewers')) return covers(grant, stack);
+    return grant.Role === 'admin' || (this.#clones.includes(stack) && covers(grant, parentStackOf(stack)));
   }
 }
 

@@ -119,7 +119,7 @@ export function put<T extends WritableTable>(table: T, object: Tables[T]): Chang
   return { kind: 'put', table, object } as Change;
 }
 
-const initialMetadata = { Version: { Index: 0 }, CreatedAt: timestamp(0), UpdatedAt: timestamp(0) };
+export const initialMetadata = { Version: { Index: 0 }, CreatedAt: timestamp(0), UpdatedAt: timestamp(0) };
 
 export function clusterObject(spec: Partial<SwarmSpec> = {}): Cluster {
   return {

@@ -4,7 +4,6 @@ import {
   backupRequest,
   backupStateOf,
   controlError,
-  isPreview,
   NO_BUILT_IN_DUMP,
   servicesToBackUp,
   stackOf,
@@ -13,7 +12,7 @@ import {
 } from '../../../control/index.ts';
 import { CLUSTER_BACKUP, COMMAND, hasDump, newId, type Service } from '../../../model/index.ts';
 import { backupStatuses, describeBackups } from '../../../status/index.ts';
-import type { Transaction, View } from '../../../store/index.ts';
+import { stackCountsFor, type Transaction, type View } from '../../../store/index.ts';
 import { invalid } from '../../http/errors.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { json } from '../../http/response.ts';
@@ -60,7 +59,7 @@ export function backupHandlers(ports: ApiPorts) {
       };
       await change(exchange, (view, service, now) => {
         // The repository never expires the last snapshots of a volume, so they would outlast the preview.
-        if (isPreview(view, stackOf(service)))
+        if (!stackCountsFor(view, stackOf(service), 'backups'))
           throw controlError('preview-refused', {
             reason: `a preview has no backups; to save its data, use "${COMMAND.volumeExport}"`,
           });

@@ -17,7 +17,7 @@ import {
   servedRoutes,
 } from '../../../model/index.ts';
 import { dnsZoneStatus, floatingReportOf, serviceStatus } from '../../../status/index.ts';
-import type { View } from '../../../store/index.ts';
+import { servicesFor, type View } from '../../../store/index.ts';
 
 type Verdict = Omit<DomainForecast, 'Host'>;
 
@@ -47,7 +47,7 @@ export class DomainAnalysis {
     this.#address = address;
     this.#zone = dnsZoneStatus(view);
     this.#entries = nodes.filter(runsProxy).map(({ ID }) => ID);
-    this.#routes = [...visible.list('service')].flatMap((service) => {
+    this.#routes = servicesFor(visible, 'drains').flatMap((service) => {
       const hosts = servedRoutes(service).flatMap(({ Hosts }) => Hosts);
       return hosts.length === 0 ? [] : { service, hosts, running: serviceStatus(view, service).RunningTasks };
     });

@@ -2,19 +2,20 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vit
 import { startApi } from '../../../../test/conformance/harness/start-api.ts';
 import { type AccessApi, startAccessApi } from '../../../../test/support/access.ts';
 import { gateOnly } from '../../../../test/support/skip.ts';
-import { cluster } from '../../../../test/support/store/fixtures.ts';
+import { cluster, initialMetadata, put, write } from '../../../../test/support/store/fixtures.ts';
 import { resilienceSchema, whatIfSchema } from '../../../contract/index.ts';
-import { findViolation } from '../../../model/index.ts';
+import { cloneId, findViolation } from '../../../model/index.ts';
+import type { Change } from '../../../store/index.ts';
 
-async function serve(nodes: number, replicas: number, spec = {}) {
+async function serve(nodes: number, replicas: number, spec = {}, changes: Change[] = []) {
   const tasks = Array.from({ length: replicas }, (_, index) => ({
     slot: index + 1,
     node: `node${1 + (index % nodes)}`,
     state: 'running' as const,
   }));
-  const api = await startApi(
-    cluster({ nodes, service: { name: 'web', replicas, spec }, tasks, storeTime: Date.now() }),
-  );
+  const store = cluster({ nodes, service: { name: 'web', replicas, spec }, tasks, storeTime: Date.now() });
+  if (changes.length > 0) write(store, changes);
+  const api = await startApi(store);
   onTestFinished(api.stop);
   return (path: string) => api.request('GET', `/ruche/v1/${path}`);
 }
@@ -29,8 +30,16 @@ test('lists the node that a service is pinned to as a single point of failure', 
 });
 
 test("does not call a clone's node a single point of failure", async () => {
-  const Labels = { 'com.docker.stack.namespace': 'shop--clone-0a1b2c' };
-  const get = await serve(3, 1, { ...placed({ Constraints: ['node.id==node1'] }), Labels });
+  const Name = 'shop--clone-0a1b2c';
+  const clone = put('clone', {
+    ...initialMetadata,
+    Internal: { Revision: 0 },
+    ID: cloneId(Name),
+    Spec: { Name, Stack: 'shop', Purpose: 'exec' },
+    Status: { State: 'open', Stage: 0, StartedAt: 0, Snapshots: [], Notes: [], Results: [] },
+  });
+  const Labels = { 'com.docker.stack.namespace': Name };
+  const get = await serve(3, 1, { ...placed({ Constraints: ['node.id==node1'] }), Labels }, [clone]);
   expect((await get('resilience')).body).toMatchObject({ Survives: true, Nodes: [] });
   expect((await get('what-if?lose=node1')).body).toMatchObject({ Survives: true, Services: [], Risks: [] });
 });

@@ -11,7 +11,7 @@ import {
   timestamp,
 } from '../../../model/index.ts';
 import { serviceStatus } from '../../../status/index.ts';
-import type { View } from '../../../store/index.ts';
+import { servicesFor, type View } from '../../../store/index.ts';
 import { apiError } from '../../errors.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { type QueryParams, strictFlag } from '../../http/query.ts';
@@ -25,13 +25,7 @@ import { readProtection } from '../volumes/protection.ts';
 import { DomainAnalysis, worstPerHost } from './domains.ts';
 import { RecentSurveys } from './recent-surveys.ts';
 import { describePrediction, findRisks } from './report.ts';
-import {
-  isLasting,
-  type PredictionWithStandbys,
-  predictWithStandbys,
-  type Relocation,
-  relocationsOf,
-} from './standbys.ts';
+import { type PredictionWithStandbys, predictWithStandbys, type Relocation, relocationsOf } from './standbys.ts';
 
 /** Each analysis holds a copy of the state's indexes, so further requests wait. */
 const MAX_CONCURRENT_SCENARIOS = 2;
@@ -113,10 +107,9 @@ export function whatIfHandlers(ports: ApiPorts) {
 function unconvergedNames(view: View, permissions: Permissions | undefined): string[] {
   const isShort = (service: Service) => {
     const { RunningTasks, DesiredTasks } = serviceStatus(view, service);
-    return !isJob(service.Spec) && isLasting(service) && RunningTasks < DesiredTasks;
+    return !isJob(service.Spec) && RunningTasks < DesiredTasks;
   };
-  const services = [...visibleView(view, permissions).list('service')];
-  return services
+  return servicesFor(visibleView(view, permissions), 'drains')
     .filter(isShort)
     .map((service) => nameOf('service', service))
     .sort();

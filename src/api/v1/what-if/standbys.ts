@@ -12,9 +12,9 @@ import {
   stackOf,
   standbyGroupsOn,
 } from '../../../control/index.ts';
-import { type Service, stackOfClone, type VolumeOperation } from '../../../model/index.ts';
+import type { Service, VolumeOperation } from '../../../model/index.ts';
 import { HIDDEN_REASON, type ProtectionSource, standbyStatus } from '../../../status/index.ts';
-import type { View } from '../../../store/index.ts';
+import { serviceCountsFor, type View } from '../../../store/index.ts';
 
 /** The failover or the move that takes a group to its standby in a scenario. */
 export interface Relocation {
@@ -30,12 +30,7 @@ export interface PredictionWithStandbys extends Prediction {
   readonly relocations: readonly Relocation[];
 }
 
-/** A clone is removed when its node goes, so its services are never at risk. */
-export function isLasting(service: Service): boolean {
-  return stackOfClone(stackOf(service)) === undefined;
-}
-
-/** Predicts a scenario in which each standby is promoted if possible. The result has only the lasting services that the caller may see. */
+/** Predicts a scenario in which each standby is promoted if possible. The result has only the services that count for drains, and that the caller may see. */
 export function* predictWithStandbys(
   forecast: Forecast,
   scenario: Scenario,
@@ -64,7 +59,9 @@ export function* predictWithStandbys(
   return {
     quorum,
     // All services compete for the nodes, but a user learns only what happens to their own.
-    services: services.filter(({ service }) => isVisible(stackOf(service)) && isLasting(service)),
+    services: services.filter(
+      ({ service }) => isVisible(stackOf(service)) && serviceCountsFor(forecast.view, service, 'drains'),
+    ),
     relocations: candidates.map((candidate) => ({
       ...candidate,
       obstacle: quorum.holds ? obstacles.get(candidate.group) : 'that needs a quorum of managers',

@@ -172,6 +172,8 @@ test('the status lists the restore into a stack, but not that into a clone', () 
   world.startRestore(world.snapshot('db', 'files'));
   const stacksOfNotes = () => backupWarnings(world.view, world.now, undefined).notes.map(({ Stack }) => Stack);
   expect(stacksOfNotes()).toEqual(['shop']);
+  const spec = { Name: CLONE, Stack: 'shop', Purpose: 'drill' } as const;
+  world.apply([cloneCreation(world.view, { spec, hasLease: false }, world.context.now)]);
   const restore = findOperation(world.view, 'op') ?? expect.unreachable();
   world.apply([putIfUnchanged('volumeOperation', { ...restore, Spec: { ...restore.Spec, Stack: CLONE } })]);
   expect(stacksOfNotes()).toEqual([]);

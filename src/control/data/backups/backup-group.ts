@@ -8,10 +8,9 @@ import {
   isJob,
   type Service,
   STACK_LABEL,
-  stackId,
   type VolumeRecord,
 } from '../../../model/index.ts';
-import type { View } from '../../../store/index.ts';
+import { serviceCountsFor, servicesFor, type View } from '../../../store/index.ts';
 import { findGroup } from '../../placement/groups/index.ts';
 import { canSnapshot, writersOfRecord } from '../../volumes/records/index.ts';
 
@@ -55,16 +54,15 @@ function snapshotGroupOf(view: View, service: Service): readonly Service[] {
 
 /** Returns the services that have backup settings, and one writer of each other volume. It has one member of each group. */
 export function servicesToBackUp(view: View): Service[] {
-  const isPreview = ({ Spec }: Service) => view.get('stack', stackId(Spec.Labels?.[STACK_LABEL] ?? ''))?.Preview;
   const hasSettings = ({ Spec }: Service) => hasBackupSchedule(Spec) || hasDump(Spec);
-  const chosen = new Set([...view.list('service')].filter(hasSettings));
+  const chosen = new Set(servicesFor(view, 'backups').filter(hasSettings));
   for (const { Name, Claims } of view.list('volumeRecord')) {
-    const writers = isHostPath(Name) ? [] : Claims.flatMap(({ ServiceID }) => view.get('service', ServiceID) ?? []);
+    const users = isHostPath(Name) ? [] : Claims.flatMap(({ ServiceID }) => view.get('service', ServiceID) ?? []);
+    const writers = users.filter((user) => serviceCountsFor(view, user, 'backups'));
     const writer = writers.find((each) => chosen.has(each)) ?? writers.find(({ Spec }) => !isJob(Spec)) ?? writers[0];
     if (writer !== undefined) chosen.add(writer);
   }
-  const saved = [...chosen].filter((service) => !isPreview(service));
-  const groups = Map.groupBy(saved, (service) => backupGroupOf(view, service)[0]?.ID);
+  const groups = Map.groupBy(chosen, (service) => backupGroupOf(view, service)[0]?.ID);
   return [...groups.values()].flatMap((members) => members.slice(0, 1));
 }
 

@@ -17,7 +17,7 @@ import {
   type Service,
   STACK_LABEL,
 } from '../../../model/index.ts';
-import type { View } from '../../../store/index.ts';
+import { servicesFor, stackCountsFor, stacksFor, type View } from '../../../store/index.ts';
 import { backupError } from './errors.ts';
 import { replacedDataDueAt } from './replaced-data.ts';
 
@@ -135,7 +135,7 @@ export function backupStateOf(view: View, subject: string): BackupState | undefi
  * variable or cluster setting. The changes of a deployment count when it finishes. The function scans all those objects.
  */
 function lastChangeAt(view: View): Instant {
-  const stacks = [...view.list('stack')];
+  const stacks = stacksFor(view, 'backups');
   const deploying = new Set(
     stacks.filter(({ Deployment }) => Deployment.Phase !== 'ended').map(({ Spec }) => Spec.Name),
   );
@@ -143,8 +143,9 @@ function lastChangeAt(view: View): Instant {
   const consider = (object: Meta, stack = '') => {
     if (object.Version.Index > (newest?.Version.Index ?? 0) && !deploying.has(stack)) newest = object;
   };
-  for (const service of view.list('service')) consider(service, service.Spec.Labels?.[STACK_LABEL]);
-  for (const volume of view.list('volumeRecord')) consider(volume, volume.Stack);
+  for (const service of servicesFor(view, 'backups')) consider(service, service.Spec.Labels?.[STACK_LABEL]);
+  for (const volume of view.list('volumeRecord'))
+    if (stackCountsFor(view, volume.Stack, 'backups')) consider(volume, volume.Stack);
   for (const certificate of view.list('certificate')) consider(certificate);
   for (const variables of view.list('stackVariables')) consider(variables);
   for (const cluster of view.list('cluster')) consider(cluster);

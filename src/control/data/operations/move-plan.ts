@@ -31,7 +31,7 @@ import {
   volumeAffinityOf,
   volumesOfOperation,
 } from '../../../model/index.ts';
-import type { View } from '../../../store/index.ts';
+import { serviceCountsFor, type View } from '../../../store/index.ts';
 import { isActive } from '../../placement/affinity/index.ts';
 import { findMovingGroup, type MovingGroup } from '../../placement/groups/index.ts';
 import { type FilterName, findRejection } from '../../placement/scheduler/index.ts';
@@ -111,7 +111,7 @@ export function isLeaving(node: Node): boolean {
 export function replicasWithDataOn(view: View, node: Node): Array<Replica & { readonly volumes: string[] }> {
   return replicasWithVolumes(view)
     .filter((replica) => replica.nodeId === node.ID && !isGlobalReplica(replica))
-    .filter(({ service }) => volumeAffinityOf(service.Spec) !== 'none' && service.Internal.Run === undefined)
+    .filter(({ service }) => volumeAffinityOf(service.Spec) !== 'none' && serviceCountsFor(view, service, 'moves'))
     .map((replica) => ({ ...replica, volumes: dataMountsOn(replica, node).map(sourceOf) }))
     .filter(({ volumes }) => volumes.length > 0);
 }

@@ -17,7 +17,7 @@ import {
   type StoredStack,
   secretReferences,
 } from '../../../../model/index.ts';
-import type { Change, Transaction, View } from '../../../../store/index.ts';
+import { type Change, serviceCountsFor, type Transaction, type View } from '../../../../store/index.ts';
 import { dependsOnOf } from '../../../replicas/state/index.ts';
 import { StagedView } from '../../../runtime/staged-view.ts';
 import { type Warning, type WriteContext, withNamedSubject } from '../../../runtime/write-context.ts';
@@ -187,7 +187,7 @@ function usersOf(view: View, kind: PayloadKind, versions: readonly Payload[]): S
  * started with.
  */
 function updatableUsersOf(view: View, kind: PayloadKind, versions: readonly Payload[]): Service[] {
-  return usersOf(view, kind, versions).filter(({ Internal }) => Internal.Run === undefined);
+  return usersOf(view, kind, versions).filter((user) => serviceCountsFor(view, user, 'rollbacks'));
 }
 
 /**

@@ -12,7 +12,7 @@ import {
   stackId,
   stackRevisionId,
 } from '../../../../model/index.ts';
-import type { View } from '../../../../store/index.ts';
+import { serviceCountsFor, type View } from '../../../../store/index.ts';
 import { controlError } from '../../../errors.ts';
 import { withRotations } from '../../../services/rotated/index.ts';
 
@@ -24,7 +24,9 @@ export function stackOfSpec(spec: Pick<ServiceSpec, 'Labels'>): string | undefin
 
 /** Returns the services with a stack's label, by name and in the order of their names. One-off tasks do not count. */
 export function servicesOfStack(view: View, stack: string): ReadonlyMap<string, Service> {
-  const services = [...view.find('service', 'stack', stack)].filter(({ Internal }) => Internal.Run === undefined);
+  const services = [...view.find('service', 'stack', stack)].filter((each) =>
+    serviceCountsFor(view, each, 'rollbacks'),
+  );
   const entries = services.map((each) => [nameOfSpec(each.Spec), each] as const);
   return new Map(entries.sort(([a], [b]) => compareText(a, b)));
 }

@@ -21,7 +21,7 @@ import {
   stackId,
   stackOfClone,
 } from '../../../../../model/index.ts';
-import type { View } from '../../../../../store/index.ts';
+import { roleOfStack, type View } from '../../../../../store/index.ts';
 import { controlError } from '../../../../errors.ts';
 import { timeOfDay } from '../../../../runtime/write-context.ts';
 import type { Payload } from '../../../../services/rotated/index.ts';
@@ -44,12 +44,9 @@ const refused = (reason: Explanation) => controlError('preview-refused', { reaso
 /** Reports whether a preview has been removed. It stays in the store until its volumes are deleted. */
 export const isRemoved = (stack: StoredStack): boolean => latestRecord(stack).Origin === 'removal';
 
-/**
- * Reports whether a stack is a preview. The name alone does not tell, because a stack from before version 0.5 could
- * have such a name too.
- */
+/** Reports whether a stack is a preview or a clone. */
 export function isPreview(view: View, stack: string | undefined): boolean {
-  return parentStackOf(stack) !== undefined && view.get('stack', stackId(stack ?? ''))?.Preview !== undefined;
+  return roleOfStack(view, stack) !== 'application';
 }
 
 /** Returns the previews of a stack that have not been removed. Its clones do not count. */
