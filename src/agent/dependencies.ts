@@ -192,7 +192,7 @@ export interface ProbeRequest {
     | { readonly protocol: 'listener' };
   /** Makes an HTTP probe look like a request from the proxy. Without it, the host name is `localhost`. */
   readonly origin?: (ProbeOrigin & Pick<RouteRequest, 'Prefix'>) | undefined;
-  /** Makes a TCP probe that cannot connect name the addresses on which the task listens. */
+  /** Makes a probe that cannot connect name the addresses on which the task listens. */
   readonly namesListeners?: true;
   readonly timeoutMs: number;
 }
@@ -204,6 +204,8 @@ export interface ProbeResult {
   readonly message: string;
   /** The status of the response to an HTTP probe, if there was one. */
   readonly status?: number;
+  /** Set if an HTTP probe has connected, but has got no HTTP response. */
+  readonly isSilent?: true;
   /** The ports that a probe for listeners has found. */
   readonly ports?: readonly number[];
   /** The ports that have listeners, but none on a wildcard address. That includes those on the loopback address. */

@@ -12,15 +12,32 @@ import type { ProbeRequest, ProbeResult } from '../dependencies.ts';
 
 const attachment = { Network: 'ingress' as NetworkId, Addresses: ['10.0.0.5/24'] };
 const READINESS = { 'ruche.probe.readiness': 'http://:9000/' };
+const ROUTE = { 'ruche.http.host': 'a.test', 'ruche.http.port': '80', 'ruche.http.path': '/app' };
+const SILENCE = { outcome: 'failure', message: 'no response', isSilent: true } as const;
 
 type Request = Omit<NonNullable<TaskInNetwork['Http']>, 'Targets'>;
 
 /** Starts one task, which listens on the ports in `app.open`. Without a request, no port is checked. */
-async function start(request: Request | undefined, open: number[], Labels: Record<string, string> = {}) {
-  const app = { open, isProberBroken: false, hosts: ['localhost', 'a.test'] };
+async function start(
+  request: Request | undefined,
+  open: number[],
+  Labels: Record<string, string> = {},
+  ServiceLabels = {},
+) {
+  const app = {
+    open,
+    isProberBroken: false,
+    hosts: ['localhost', 'a.test'],
+    respond: (): ProbeResult | Promise<ProbeResult> => SILENCE,
+    requests: [] as string[],
+  };
   const probe = async ({ target, origin }: ProbeRequest): Promise<ProbeResult> => {
     const { port, protocol } = 'port' in target ? target : expect.unreachable();
     if (app.isProberBroken) return { outcome: 'error', message: 'no helper' };
+    if (target.protocol === 'http' && target.path === '/app' && app.open.includes(port)) {
+      app.requests.push(`${origin?.Host}${target.path}`);
+      return await app.respond();
+    }
     if (protocol === 'http' && !app.hosts.includes(origin?.Host ?? 'localhost'))
       return { outcome: 'failure', message: 'HTTP status 400' };
     return app.open.includes(port)
@@ -31,7 +48,7 @@ async function start(request: Request | undefined, open: number[], Labels: Recor
   const assigned = { ...task('t1'), NetworksAttachments: [attachment] };
   const ids = { ID: assigned.ID, ServiceID: assigned.ServiceID, NodeID: 'node1' as NodeId };
   const record = { Kind: 'task', ...attachment, ...ids, Interface: 0, Slot: 1, IsServing: false } as const;
-  const templates = [template({ Labels, EnabledLabels: Object.keys(Labels) })];
+  const templates = [{ ...template({ Labels, EnabledLabels: Object.keys(Labels) }), ServiceLabels }];
   let index = 0;
   const route = (next: Request | undefined) => {
     const records = [{ ...record, ...(next && { Http: { ...next, Targets: [] } }) }];
@@ -58,6 +75,35 @@ test('a task is ready only while the port of its route is open', async () => {
   expect(await after(1_200)).toEqual([true, undefined]);
   app.open = [];
   expect(await after(7_000)).toEqual([false, closed(80)]);
+});
+
+test('a new version is ready with its first HTTP response of any status, and then needs only an open port', async () => {
+  const { app, after } = await start({ Ports: [80], NeedsAllPorts: true }, [80], {}, ROUTE);
+  expect(await after(120_000)).toEqual([false, 'the proxy cannot connect: no response']);
+  app.respond = () => ({ outcome: 'failure', message: 'HTTP status 500', status: 500 });
+  expect(await after(1_200)).toEqual([true, undefined]);
+  expect(new Set(app.requests.splice(0))).toEqual(new Set(['a.test/app']));
+  expect([await after(60_000), app.requests]).toEqual([[true, undefined], []]);
+});
+
+test('a task says that it waits for a slow first response, and gets no second request meanwhile', async () => {
+  const { app, after } = await start({ Ports: [80], NeedsAllPorts: true }, [], {}, ROUTE);
+  const response = Promise.withResolvers<ProbeResult>();
+  Object.assign(app, { open: [80], respond: () => response.promise });
+  expect(await after(5_000)).toEqual([false, expect.stringContaining('no HTTP response from port 80 yet')]);
+  response.resolve({ outcome: 'success', message: 'HTTP status 200', status: 200 });
+  expect([await after(100), app.requests.length]).toEqual([[true, undefined], 1]);
+});
+
+test('a restart brings back a server that never responds to the request of its route', async () => {
+  const { after } = await start({ Ports: [80] }, [80], {}, ROUTE);
+  expect((await after(20_000))[0]).toBe(false);
+  expect(await after(10_000)).toEqual([true, undefined]);
+});
+
+test('an HTTP probe replaces the first request', async () => {
+  const { app, after } = await start({ Ports: [80], NeedsAllPorts: true }, [80, 9000], READINESS, ROUTE);
+  expect([await after(1_000), app.requests]).toEqual([[true, undefined], []]);
 });
 
 test('a new port applies at once, however often it changes', async () => {

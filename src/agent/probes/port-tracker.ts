@@ -5,11 +5,16 @@ import {
   type EndpointRecord,
   endpointRecordKey,
   equalCanonical,
+  httpRoutes,
   type PortCheckStatus,
   type Probe,
   type ProbeOrigin,
   type ProbeStatus,
   parseAddress,
+  probesOf,
+  type RouteRequest,
+  routeRequestOf,
+  type TaskTemplate,
 } from '../../model/index.ts';
 import type { AssignedTask } from '../../rpc/index.ts';
 import type { ProbeRequest, ProbeResult } from '../dependencies.ts';
@@ -17,9 +22,14 @@ import { ProbeTracker } from './tracker.ts';
 
 /** The same as the proxy's timeout for a connection, in milliseconds. */
 export const PORT_TIMEOUT_MS = 2_000;
+/** How long a new task may take to respond, in milliseconds. Many applications fill their caches in the first request. */
+export const RESPONSE_TIMEOUT_MS = 30_000;
 const INTERVAL_MS = 2_000;
 const FAILURE_THRESHOLD = 3;
-/** How long a task that need not open all its ports waits for the others after the first one, in milliseconds. */
+/**
+ * How long a task that is not of a new version waits for its other ports after the first one, and for the first response
+ * of a port that accepts connections. In milliseconds.
+ */
 const OTHER_PORTS_WAIT_MS = 30_000;
 /** How long a starting task waits if the node cannot check its ports, in milliseconds. It then starts unchecked. */
 export const BROKEN_CHECK_WAIT_MS = 10_000;
@@ -36,13 +46,15 @@ export interface PortCheck {
   readonly decidesReadiness: boolean;
   /** What the task's HTTP probes send to these ports. */
   readonly origins: readonly ProbeOrigin[];
+  /** The requests that must get a response before their ports count as open. Any status counts. */
+  readonly firstRequests: readonly RouteRequest[];
 }
 
 /** Returns the check that a task's record on the ingress network requests, if any. */
 export function portCheckOf(
   { ID, NetworksAttachments = [] }: AssignedTask,
   records: ReadonlyMap<string, EndpointRecord>,
-  probes: readonly Probe[] = [],
+  template: TaskTemplate | undefined,
 ): PortCheck | undefined {
   for (const { Network } of NetworksAttachments) {
     const record = records.get(endpointRecordKey({ Kind: 'task', Network, ID }));
@@ -52,15 +64,26 @@ export function portCheckOf(
       (each) => parseAddress(each)?.family === 4,
     );
     if (address === undefined || ports.length === 0) return undefined;
-    return { address, ports, needsAll, origins, decidesReadiness: probes.every(({ kind }) => kind !== 'Readiness') };
+    const readiness = probesOf(template?.Spec.ContainerSpec).find(({ kind }) => kind === 'Readiness');
+    // A task that has passed an HTTP probe has responded already.
+    const firstRequests = readiness?.target.protocol === 'http' ? [] : routeRequestsOf(template);
+    return { address, ports, needsAll, origins, firstRequests, decidesReadiness: readiness === undefined };
   }
   return undefined;
+}
+
+/** Returns the requests of a task's routes, with the shortest path first. */
+function routeRequestsOf(template: TaskTemplate | undefined): RouteRequest[] {
+  const routes = httpRoutes(template?.ServiceLabels).toSorted((a, b) => a.Path.length - b.Path.length);
+  return routes.flatMap((route) => routeRequestOf(route, []) ?? []);
 }
 
 interface PortState {
   readonly tracker: ProbeTracker;
   /** Undefined until the port has a result. */
   status: ProbeStatus | undefined;
+  /** Since when the port has accepted connections without sending an HTTP response. */
+  silentSince?: Instant | undefined;
 }
 
 export class PortTracker {
@@ -77,7 +100,7 @@ export class PortTracker {
     this.#status = reported;
     for (const port of check.ports) {
       const status = reported.Open.includes(port) ? ({ State: 'passing', Message: '' } as const) : undefined;
-      this.#ports.set(port, { status, tracker: new ProbeTracker(probeOf(port), now, status) });
+      this.#ports.set(port, { status, tracker: new ProbeTracker(scheduleOf(port), now, status) });
     }
   }
 
@@ -86,20 +109,41 @@ export class PortTracker {
     return Math.min(...Array.from(this.#ports.values(), ({ tracker }) => tracker.delayMs(now)));
   }
 
-  /** The protocol is checked only until it is confirmed, because a server that is slow to respond must keep its requests. */
-  targetOf(port: CheckedPort): ProbeRequest['target'] {
+  /**
+   * Returns the next probe of a port. A server such as Gunicorn listens before it loads its application, so only a response
+   * confirms a port. From then on, a connection is enough, because a server that is slow to respond must keep its requests.
+   */
+  probeOf(port: CheckedPort): Pick<ProbeRequest, 'target' | 'origin' | 'timeoutMs'> {
+    const request = this.#awaitedRequest(port);
+    if (request !== undefined) {
+      const target = { protocol: 'http', port: request.Port, path: request.Path } as const;
+      return { target, origin: request, timeoutMs: RESPONSE_TIMEOUT_MS };
+    }
     const needsHandshake = typeof port === 'string' && !this.#status.Open.includes(port);
-    return { protocol: needsHandshake ? 'h2c' : 'tcp', port: numberOf(port) };
+    return { target: { protocol: needsHandshake ? 'h2c' : 'tcp', port: numberOf(port) }, timeoutMs: PORT_TIMEOUT_MS };
   }
 
-  /** Records one result for each port, and returns the new status if it must be reported. */
+  #awaitedRequest(port: CheckedPort): RouteRequest | undefined {
+    if (this.#status.State !== 'pending' || this.#status.Open.includes(port)) return undefined;
+    return this.#check.firstRequests.find(({ Port }) => Port === port);
+  }
+
+  /** Counts any response as a success. A restart or a rollback must also bring back a server that ignores the request. */
+  #judge(state: PortState, result: ProbeResult, now: Instant): ProbeResult {
+    state.silentSince = result.isSilent ? (state.silentSince ?? now) : undefined;
+    const hasWaited = state.silentSince !== undefined && now >= state.silentSince + OTHER_PORTS_WAIT_MS;
+    const isOpen = result.status !== undefined || (hasWaited && !this.#check.needsAll);
+    return isOpen ? { outcome: 'success', message: '' } : result;
+  }
+
+  /** Records the results of some ports, and returns the new status if it must be reported. */
   record(results: ReadonlyMap<CheckedPort, ProbeResult>, now: Instant): PortCheckStatus | undefined {
     const Open: CheckedPort[] = [];
     const Closed: CheckedPort[] = [];
     let problem: ProbeStatus | undefined;
     for (const [port, state] of this.#ports) {
       const result = results.get(port);
-      state.status = (result && state.tracker.record(result, now)) ?? state.status;
+      state.status = (result && state.tracker.record(this.#judge(state, result, now), now)) ?? state.status;
       if (state.status === undefined) continue;
       const { State, CannotRun } = state.status;
       if (State === 'passing') Open.push(port);
@@ -137,7 +181,12 @@ function numberOf(port: CheckedPort): number {
   return Number.parseInt(String(port), 10);
 }
 
-function probeOf(port: CheckedPort): Probe {
+/** Stands for the result of a request that is still waiting for its response. */
+export function pendingResponse(port: CheckedPort): ProbeResult {
+  return { outcome: 'failure', message: `no HTTP response from port ${port} yet`, isSilent: true };
+}
+
+function scheduleOf(port: CheckedPort): Probe {
   return {
     kind: 'Readiness',
     target: { protocol: 'tcp', port: numberOf(port) },

@@ -17,11 +17,9 @@ import {
 import type { ProbeRequest, ProbeResult, Prober } from '../dependencies.ts';
 import type { ContainerInfo } from '../task/container-info.ts';
 import type { TaskPolicy } from '../task/events.ts';
-import { BROKEN_CHECK_WAIT_MS } from './port-tracker.ts';
+import { BROKEN_CHECK_WAIT_MS, RESPONSE_TIMEOUT_MS } from './port-tracker.ts';
 import { ProbeTracker } from './tracker.ts';
 
-/** How long a new task may take to respond, in milliseconds. Many applications fill their caches in the first request. */
-const RESPONSE_TIMEOUT_MS = 30_000;
 /** The longest pause between two rounds, in milliseconds. */
 const MAX_INTERVAL_MS = 1_000;
 
@@ -43,7 +41,7 @@ export function applicableCheck(check: ReleaseCheck | undefined, container: Cont
 export async function examineTask(
   prober: Prober,
   task: ProbedTask,
-  { requests, publishedPorts }: TaskQuery,
+  { requests, publishedPorts, includesReadiness }: TaskQuery,
   timeoutMs: number,
 ): Promise<TaskExamination | string> {
   const { container } = task;
@@ -53,6 +51,7 @@ export async function examineTask(
   ]);
   const broken = [listener, ...responses].find(({ outcome }) => outcome === 'error');
   if (broken !== undefined) return broken.message.slice(0, MAX_PROBE_MESSAGE);
+  const readinessStatus = includesReadiness && (await probeReadiness(prober, task));
   const isOpen = (port: number) => listener.ports?.includes(port) === true;
   const singleAddressPorts = publishedPorts.filter((port) => listener.singleAddressPorts?.includes(port));
   return {
@@ -62,7 +61,18 @@ export async function examineTask(
     openPorts: publishedPorts.filter((port) => isOpen(port) && !singleAddressPorts.includes(port)),
     singleAddressPorts,
     responses: responses.map(({ status, message }) => status ?? message.slice(0, MAX_PROBE_MESSAGE)),
+    ...(readinessStatus !== undefined && { readinessStatus }),
   };
+}
+
+/** Returns the HTTP status with which a task responds to its readiness probe, if it does. */
+async function probeReadiness(prober: Prober, { taskId, container, policy }: ProbedTask): Promise<number | undefined> {
+  const probe = policy.probes?.find(({ kind }) => kind === 'Readiness');
+  if (probe === undefined) return undefined;
+  const { target, timeoutMs } = probe;
+  const origin = policy.portCheck?.origins.find(({ Port }) => Port === target.port);
+  const { status } = await prober.probe({ taskId, sandbox: container.sandbox, target, origin, timeoutMs });
+  return status;
 }
 
 /** Runs the check of one new task until it passes. */

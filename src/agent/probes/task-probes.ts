@@ -17,7 +17,7 @@ import type { ContainerInfo } from '../task/container-info.ts';
 import type { TaskMachine } from '../task/events.ts';
 import { dueHook, shouldRun } from '../task/observe.ts';
 import { withOriginFallback } from './origin-fallback.ts';
-import { PORT_TIMEOUT_MS, type PortCheck, PortTracker } from './port-tracker.ts';
+import { PORT_TIMEOUT_MS, type PortCheck, PortTracker, pendingResponse } from './port-tracker.ts';
 import { type ProbedTask, ReleaseCheckRunner } from './release-check.ts';
 import { ProbeTracker } from './tracker.ts';
 
@@ -154,17 +154,26 @@ export class TaskProbes {
   ): Cancel {
     const { clock, random, prober } = this.#options;
     const sandbox = container.sandbox && { ...container.sandbox, address: check.address };
-    const request = { taskId, sandbox, timeoutMs: PORT_TIMEOUT_MS, namesListeners: true } as const;
-    const connect = async (port: CheckedPort) =>
-      [port, await prober.probe({ ...request, target: tracker.targetOf(port) })] as const;
     const tracker = new PortTracker(check, clock.now(), status);
     let isStopped = false;
-    const run = async () => {
-      const results = new Map(await Promise.all(check.ports.map(connect)));
-      if (isStopped) return;
+    const record = (results: ReadonlyMap<CheckedPort, ProbeResult>) => {
       const changed = tracker.record(results, clock.now());
-      cancelTimer = this.#schedule(tracker.delayMs(clock.now()), run);
       if (changed !== undefined) onStatus('Ports', changed);
+    };
+    const run = async () => {
+      const results = new Map<CheckedPort, ProbeResult>();
+      const probes = check.ports.map(async (port) => {
+        const probe = tracker.probeOf(port);
+        if (probe.target.protocol === 'http') results.set(port, pendingResponse(port));
+        results.set(port, await prober.probe({ ...probe, taskId, sandbox, namesListeners: true }));
+      });
+      // A first response can take long, and the user should learn meanwhile what the task waits for.
+      if (results.size > 0) cancelTimer = clock.after(PORT_TIMEOUT_MS, () => record(results));
+      await Promise.all(probes);
+      if (isStopped) return;
+      cancelTimer();
+      record(results);
+      if (!isStopped) cancelTimer = this.#schedule(tracker.delayMs(clock.now()), run);
     };
     let cancelTimer = this.#schedule(random.below(Math.ceil(tracker.delayMs(clock.now()))), run);
     return () => {

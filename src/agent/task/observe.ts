@@ -24,7 +24,7 @@ import { HEALTH_PENDING_MESSAGE, healthTimeoutError, UNHEALTHY } from './health.
 
 const HOST_RESTARTED = interruptionMessages.reboot;
 const READINESS_PENDING = 'starting: the readiness probe has not succeeded yet';
-const PORTS_PENDING = 'starting: the port of a route does not accept connections yet';
+const PORTS_PENDING = 'starting: the port of a route does not respond yet';
 const RELEASE_PENDING = 'starting: the task does not behave like the previous release yet';
 const POST_START_PENDING = 'starting: the post_start hook has not finished yet';
 const KILLED = 'killed after the grace period';

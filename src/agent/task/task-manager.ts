@@ -414,7 +414,7 @@ export class TaskManager {
     const entry = this.#entries.get(id);
     if (entry === undefined) return;
     const { policy } = entry.machine;
-    const portCheck = portCheckOf(entry.task, this.#assignments.endpointRecords, policy.probes);
+    const portCheck = portCheckOf(entry.task, this.#assignments.endpointRecords, entry.template);
     if (!equalCanonical(portCheck, policy.portCheck)) this.#dispatch(entry, { kind: 'routed', portCheck });
   }
 
@@ -438,7 +438,7 @@ export class TaskManager {
     const fixedPolicy = taskPolicy(task, template, this.#options.dataPlane !== undefined);
     const policy = {
       ...fixedPolicy,
-      portCheck: portCheckOf(task, this.#assignments.endpointRecords, fixedPolicy.probes),
+      portCheck: portCheckOf(task, this.#assignments.endpointRecords, template),
     };
     const isRestored = restored !== undefined;
     const machine = newTask({ desired: task.DesiredState, status: task.Status, policy });

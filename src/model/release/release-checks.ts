@@ -84,12 +84,24 @@ export interface Regression {
   readonly Since: Instant;
 }
 
-/** The comparison of a release's entry points with their baselines, which starts when all its services are updated. */
+/** The comparison of a release's entry points with their baselines. It can pass only when all services are updated. */
 export type ReleaseVerdict =
-  /** `Regressions` has the findings of the last round. They may still go away. */
-  | { readonly State: 'pending'; readonly StartedAt: Instant; readonly Regressions: readonly Regression[] }
+  | {
+      readonly State: 'pending';
+      readonly StartedAt: Instant;
+      /** The findings of the last round. They may still go away. */
+      readonly Regressions: readonly Regression[];
+      /** Set while services are still being updated. `Regressions` is never empty then. This needs the feature level of version 0.8. */
+      readonly IsEarly?: true;
+    }
   | { readonly State: 'passed'; readonly Warnings: readonly string[] }
   | { readonly State: 'failed'; readonly Regression: Regression };
+
+/** Returns what is wrong with a release according to the last round. */
+export function regressionsOf(verdict: ReleaseVerdict | undefined): readonly Regression[] {
+  if (verdict === undefined || verdict.State === 'passed') return [];
+  return verdict.State === 'failed' ? [verdict.Regression] : verdict.Regressions;
+}
 
 /** Asks a node how one of its tasks behaves. */
 export interface TaskQuery {
@@ -97,6 +109,8 @@ export interface TaskQuery {
   readonly requests: readonly RouteRequest[];
   /** The TCP ports of the container that its service publishes. */
   readonly publishedPorts: readonly number[];
+  /** Also runs the task's readiness probe. */
+  readonly includesReadiness?: true;
 }
 
 export interface TaskExamination {
@@ -111,6 +125,8 @@ export interface TaskExamination {
   readonly singleAddressPorts: readonly number[];
   /** One entry for each request of the query. */
   readonly responses: readonly SiteResponse[];
+  /** The HTTP status of its readiness probe, if the query has asked for that and the task has responded. */
+  readonly readinessStatus?: number;
 }
 
 /** The limits of what a proxy remembers: the distinct requests of a route, and the outcomes of each type of one request. */

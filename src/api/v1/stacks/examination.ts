@@ -28,6 +28,7 @@ const taskSchema = Type.Object({
   responses: Type.Array(Type.Union([Type.Integer({ minimum: 100, maximum: 599 }), reason]), {
     maxItems: MAX_ROUTES_PER_SERVICE + MAX_COMPARED_PORTS,
   }),
+  readinessStatus: Type.Optional(Type.Integer({ minimum: 100, maximum: 599 })),
 });
 
 const historySchema = Type.Object({

@@ -154,13 +154,20 @@ function describeReply(request: PortRequest, reply: Reply): Awaited<ReturnType<S
     return failure(
       `port ${port} does not respond with HTTP/2; if it serves HTTP/1.1, remove the protocol h2c from the route`,
     );
+  return { ...failure(describeSilence(request, reply)), ...(protocol === 'http' && { isSilent: true }) };
+}
+
+function describeSilence(
+  { target: { port }, timeoutMs }: PortRequest,
+  reply: 'invalid' | 'closed' | 'timeout',
+): string {
   switch (reply) {
     case 'invalid':
-      return failure(`the response from port ${port} is not HTTP/1.1`);
+      return `the response from port ${port} is not HTTP/1.1`;
     case 'closed':
-      return failure(`port ${port} closed the connection without an HTTP response`);
+      return `port ${port} closed the connection without an HTTP response`;
     case 'timeout':
-      return failure(`no response from port ${port} within ${formatMs(request.timeoutMs)}`);
+      return `no response from port ${port} within ${formatMs(timeoutMs)}`;
     default:
       return unreachable(reply);
   }
@@ -170,7 +177,7 @@ async function describeError(request: PortRequest, sandbox: Sandbox, cause: unkn
   if (!(cause instanceof SystemCallError)) return error(messageOf(cause));
   const { port, protocol } = request.target;
   const reason = `${cause.reason} on port ${port}`;
-  const namesListeners = protocol === 'h2c' || (protocol === 'tcp' && request.namesListeners);
+  const namesListeners = protocol === 'h2c' || request.namesListeners;
   // The listeners are only a hint, and the namespace may be gone by now.
   const listeners = namesListeners ? await readListeners(sandbox.path).catch(() => undefined) : undefined;
   return failure(listeners === undefined ? reason : `${reason}; ${describeListeners(listeners, port)}`);
