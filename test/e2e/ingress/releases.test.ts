@@ -219,7 +219,7 @@ describe('a release', LONG, () => {
     };
     expect(await release(1, '')).toMatchObject({ status: 0 });
     const { status, stderr } = await release(2, 'web');
-    expect([status, stderr.match(/Building the image of \w+/g)]).toEqual([0, ['Building the image of web']]);
+    expect([status, stderr.match(/(?<=[Tt]he image of )\w+/g)]).toEqual([0, ['web']]);
     expect([await visit(), await visit('/', { name: 'api.test' })]).toEqual(['web2', 'api1']);
     expect(await deploy({ web: app('v4') })).toMatchObject({ status: 0 });
   });

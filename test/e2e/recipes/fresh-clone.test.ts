@@ -101,7 +101,7 @@ describe('a fresh clone', { ...requiresDockerd, timeout: TEST_TIMEOUT_MS }, () =
     await writeFile(join(directory, 'ci/clone/src/version'), 'two\n');
     const output = await deployClone();
     expect(output).toContain('The image of web was built because of changes to the files in its context.');
-    expect(output).not.toContain('Building the image of db');
+    expect(output).not.toMatch(/(Building the image of db|The image of db was built)/);
     expect(await tasksOf('db')).toEqual(db);
     expect(await tasksOf('web')).not.toEqual(web);
     const script = 'echo $TOKEN $(cat /app/src/version /certs/* /uploads/*; stat -c %a /app/src /app/src/version)';

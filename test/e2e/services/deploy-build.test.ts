@@ -88,7 +88,7 @@ describe('ruche deploy builds images', requiresDockerd, () => {
     expect(repeated).not.toContain('Building');
 
     await write('app/version', 'two\n');
-    const dryRun = await deploy('--dry-run');
+    const dryRun = await deploy('--dry-run', '--verbose');
     expect(await tasksOf(stack)).toBe(tasks);
     // A forced update resolves the tag again, so it would find an image that the dry run had put there.
     await ok('root', 'docker', 'service', 'update', '--force', '--quiet', '--no-resolve-image', `${stack}_web`);

@@ -397,7 +397,7 @@ function problemsOf({ key, build, platforms }: Target, builder: Builder): string
 
 /**
  * Builds and publishes a target, and returns its tag. It prints only one line if the services already have the result,
- * and after a short rebuild on a terminal.
+ * and after a short rebuild.
  */
 async function buildWithLog(session: Omit<Session, 'log'>, decision: Decision, flags: BuildFlags): Promise<string> {
   const current = await withCurrentBases(decision);
@@ -410,7 +410,7 @@ async function buildWithLog(session: Omit<Session, 'log'>, decision: Decision, f
     const isRebuild = decision.action === 'build' && session.checkout.deployed.Revision > 0;
     const summary = isRebuild && `The image of ${keysOf(target)} was built because ${decision.cause}.`;
     if (await isDeployed(session, target, tag)) log.replaceWith(describeUnchanged(decision));
-    else if (summary && log.isTransient) log.replaceWith(printable(summary));
+    else if (summary && log.isBuffering) log.replaceWith(printable(summary));
     else if (summary) session.checkout.notes.add(summary);
     return tag;
   } finally {
@@ -505,11 +505,11 @@ function isInUse({ stack, catalog }: Session, names: readonly string[], ids: rea
 
 async function upload({ cluster, stack, signal, log }: Session, name: string, source: UploadSource): Promise<void> {
   const onProgress = (layer: SavedLayer, readBytes: number) => {
-    if (log.isTransient) return;
+    if (log.isBuffering) return;
     log.flush();
     showLayerProgress(layer, readBytes);
   };
-  if (log.isTransient) log.write(`Uploading ${name}.\n`);
+  if (log.isBuffering) log.write(`Uploading ${name}.\n`);
   const result = await uploadImage(cluster, { ...source, name, stack, signal, onProgress, isForDeployment: true });
   const layerCount = new Set(source.images.flatMap(({ config }) => parseImageConfig(config).diffIds)).size;
   const sentBytes = result.sentLayers.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);

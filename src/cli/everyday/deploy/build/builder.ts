@@ -90,7 +90,6 @@ export async function chooseBuilder(cluster: DaemonAddress, flags: BuilderFlags,
 }
 
 async function findOwnDocker(cluster: DaemonAddress, env: Environment): Promise<Builder | undefined> {
-  // This is the ordinary case, and each build names its builder, so it needs no note.
   if (!(await canRun(['--version'], env))) return undefined;
   const contexts = await listContexts(env);
   const selected = dockerAddress({}, env);
@@ -111,7 +110,6 @@ async function findOwnDocker(cluster: DaemonAddress, env: Environment): Promise<
     });
     if (version?.Os === 'linux' && !hasComponent(version, 'Ruche')) return describeBuilder(candidate, version, false);
   }
-  writeError('This machine has no running Docker Engine, so the cluster builds the images.\n');
   return undefined;
 }
 

@@ -111,13 +111,15 @@ async function setUp(files: Record<string, string> = {}) {
     deployed = { ...deployed, Revision: 1, Record: checkout.requestFields(false).Checkout ?? {} };
     daemon.services = built.stack.services.map(({ spec }) => ({ Spec: spec }));
     const images = built.stack.services.map(({ spec }) => imageReferenceOf(spec));
+    const output = stderr.mock.calls.map(([written]) => written).join('');
+    const causes = output.match(/^.* was built because .*/gm) ?? [];
     return {
       stack,
       checkout,
       images,
       builds: daemon.builds,
-      output: stderr.mock.calls.map(([written]) => written).join(''),
-      notes: [...checkout.notes, ...checkout.warnings].join('\n'),
+      output,
+      notes: [...causes, ...checkout.notes, ...checkout.warnings].join('\n'),
     };
   }
   return { path, write, git, daemon, deploy, first: await deploy() };

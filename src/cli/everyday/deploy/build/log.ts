@@ -23,11 +23,6 @@ export class BuildLog {
     return this.#buffered !== undefined;
   }
 
-  /** Whether a terminal has only shown the latest line so far. A log file keeps all output of a build. */
-  get isTransient(): boolean {
-    return this.isBuffering && this.#screen.isTTY;
-  }
-
   write(text: string): void {
     if (this.#buffered === undefined) {
       this.#screen.write(terminalText(text));
