@@ -151,6 +151,7 @@ const serviceProgress = named('ServiceProgress', {
   StartPeriodSeconds: optional(integer('For how long the checks of a new task are expected to fail.')),
   AwaitsPromotion: optional(flag('The canary of the service runs, and it waits to be promoted.')),
   HasErrors: optional(flag('Its tasks get the traffic, but a route or a published port that worked before now fails.')),
+  IsDown: optional(flag('A route or a published port worked before the release, and no task serves it now.')),
   Ready: integer('The number of tasks that have run or completed so far.'),
   Desired: integer(),
 });

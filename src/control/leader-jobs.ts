@@ -33,9 +33,10 @@ import {
   preparationJob,
 } from './services/images/index.ts';
 import {
-  type CompareSnapshots,
+  type ComparisonIo,
   dataComparisonJob,
   type ExamineNode,
+  earlyVerdictJob,
   failureLogJob,
   type LogTailReader,
   releaseSnapshotJob,
@@ -73,7 +74,7 @@ export interface VolumeIo {
   readonly operations: VolumeOperationIo;
   readonly checks: VolumeCheckIo;
   readonly takeSnapshots: TakeSnapshots;
-  readonly compareSnapshots: CompareSnapshots;
+  readonly comparisons: ComparisonIo;
   readonly sendHolders: SendHolders;
   readonly reviewCopies: ReviewCopies;
   readonly standby: StandbyIo & { readonly fetch: FetchForTask };
@@ -99,6 +100,7 @@ export function createLeaderJobs(io: LeaderIo): readonly LeaderJob[] {
   return [
     failureLogJob(io.readLogTail),
     releaseVerdictJob(io.examineNode),
+    earlyVerdictJob(io.examineNode),
     announcementJob(io.waitForNetworks),
     ...certificateJobs(io.certificates),
     ...imageJobs(io.images),
@@ -119,7 +121,7 @@ function volumeJobs(
     operations,
     checks,
     takeSnapshots,
-    compareSnapshots,
+    comparisons,
     sendHolders,
     reviewCopies,
     standby,
@@ -136,7 +138,7 @@ function volumeJobs(
     volumeCheckJob(checks),
     snapshotJob(takeSnapshots),
     releaseSnapshotJob(takeSnapshots),
-    dataComparisonJob(compareSnapshots),
+    dataComparisonJob(comparisons),
     snapshotHoldJob(sendHolders),
     copyReviewJob(reviewCopies),
     standbySyncJob(standby),

@@ -306,7 +306,7 @@ const releases: Record<string, Release> = {
   'always responds with 500': { before: {}, after: always(500), is: 'broken' },
   'always responds with 503': { before: {}, after: always(503), is: 'broken' },
   'responds with 503 while it starts': { before: {}, after: atFirst(503, 45_000), is: 'good' },
-  'responds with 500 until its database is up': { before: {}, after: atFirst(500, 25_000), is: 'good' },
+  'responds with 500 for a few seconds': { before: {}, after: atFirst(500, 6_000), is: 'good' },
   'responds to / with 404': { before: onRoot(404), after: onRoot(404), is: 'good' },
   'starts to redirect /': { before: {}, after: onRoot(302), is: 'good' },
   'responds to / with 404, and to its pages with 500': {
@@ -469,10 +469,8 @@ describe.each(Object.entries(releases))('the release of a service that %s', (_na
     }
     const isHeldBack = release.is === 'broken' && order === 'start-first' && release.settings !== withHealthCheck;
     const hasServed = !isHeldBack && release.is !== 'not listening';
-    expect(State).toBe(hasServed ? 'failed' : 'rolled-back');
-    expect(world.images.app).toBe(hasServed ? 'app:2' : 'app:1');
-    if (hasServed) expect(Notes).toEqual([expect.stringContaining('"ruche rollback shop 1"')]);
-    else if (during === PAGES) expect(world.statuses.filter((status) => status !== 200)).toEqual([]);
+    expect([State, world.images.app]).toEqual(['rolled-back', 'app:1']);
+    if (!hasServed && during === PAGES) expect(world.statuses.filter((status) => status !== 200)).toEqual([]);
   });
 });
 

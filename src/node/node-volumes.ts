@@ -299,7 +299,7 @@ export async function openNodeVolumes(
         now: () => options.clock.now(),
       },
       reviewCopies: (nodeId, signal) => reviewCopies(options, nodeId, signal),
-      compareSnapshots: (...request) => transport.compareSnapshots(...request),
+      comparisons: transport,
       sendHolders: (...request) => transport.sendHolders(...request),
       takeSnapshots(nodeId, names, reason, signal) {
         const volumes = names.map((Name) => ({ Name, Labels: {} }));

@@ -38,15 +38,34 @@ export interface PreReleaseSnapshot {
   readonly IsModified?: true;
   /** The service is a recognized database. It accepts no writes before it is ready, so no other data refers to its changes. */
   readonly IsDatabase?: true;
+  /** The IDs of a snapshot that was taken, and has become unusable. It can still show that the volumes are unchanged. */
+  readonly TakenIDs?: readonly string[];
+}
+
+/** The question whether the new version of a service has changed its volumes on one node. */
+export interface VolumeComparison {
+  readonly Service: string;
+  readonly NodeID: NodeId;
+  readonly Volumes: readonly string[];
+  /** A time of day before the first new task started, in milliseconds since the epoch. */
+  readonly SinceMs: number;
+  /** Snapshots from that time. If the volumes equal them, no file has to be examined. */
+  readonly SnapshotIDs?: readonly string[];
 }
 
 /**
- * The part of a rollback that deals with data. No service is written until it is `done`. After `stopping`, it either
- * restores the snapshots, or only has the nodes confirm that the volumes still equal them.
+ * The part of a rollback that deals with data. No service is written until it is `done`.
+ *
+ * `Compared` is examined twice. In the phase `checking`, its services still run, so a release that has to stay is not
+ * restarted. A task can write until it has stopped, so the phase `comparing` repeats that. Then `Remaining` is restored.
  */
 export interface DataRollback {
-  readonly Phase: 'requested' | 'stopping' | 'comparing' | 'restoring' | 'done';
-  /** Set if the snapshots must not be restored, because other services have data that refers to these volumes. */
+  readonly Phase: 'checking' | 'requested' | 'stopping' | 'comparing' | 'restoring' | 'done';
+  /** The volumes that must be unchanged. This needs the feature level of version 0.8. */
+  readonly Compared?: readonly VolumeComparison[];
+  /** The number of the revision's notes from before the rollback. They stay if a comparison calls the rollback off. */
+  readonly EarlierNotes?: number;
+  /** Set below that level if `Remaining` must only be compared, because other services have data that refers to it. */
   readonly OnlyCompares?: true;
   /** The names of the services that stop. */
   readonly Services: readonly string[];

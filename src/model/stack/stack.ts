@@ -154,7 +154,7 @@ export interface Deployment {
   readonly Stopping?: number;
   /** Set once the removed services have stopped. The others must keep working until this store time. */
   readonly MonitorUntil?: Instant;
-  /** Set once all services are updated, if any of them has a baseline with entry points. */
+  /** Set once all services are updated, if any of them has a baseline with entry points, or when a new task has errors. */
   readonly Verdict?: ReleaseVerdict;
   /** Digests of the notes in its plan, which the next plan does not repeat. */
   readonly Notes?: readonly string[];

@@ -52,7 +52,10 @@ export async function hasChangedSince(
 ): Promise<boolean> {
   const directory = await readableDirectory(engines, volume, signal);
   if (directory === undefined) return true;
-  // A process can set the modification time of a file, but not its change time.
-  const command = ['find', '/volume', '-newerct', `@${sinceMs / 1_000}`, '-printf', 'x', '-quit'];
+  // A process can set the modification time of a file, but not its change time. Of a directory, only the entries count,
+  // because an engine sets the owner of an empty volume for each new container.
+  const since = `@${sinceMs / 1_000}`;
+  const isChanged = ['(', '-type', 'd', '-newermt', since, '-o', '!', '-type', 'd', '-newerct', since, ')'];
+  const command = ['find', '/volume', ...isChanged, '-printf', 'x', '-quit'];
   return (await runInJail(directory, command, signal)) !== '';
 }

@@ -89,13 +89,10 @@ test('a database that listens only on the loopback address is rolled back', asyn
   expect(status).toBe(1);
 });
 
-test('a release that breaks the page of its visitors fails, and the command that it names repairs the site', async () => {
+test('a release that breaks the page of its visitors fails, and is rolled back', async () => {
   const { status, output } = await withVisitors(['/cgi-bin/page', '/cgi-bin/bug'], { VERSION: 2, PAGE: 500 });
   expect(output).toContain("failed: shop_web: most of the visitors' requests for shop.test/ fail");
-  expect([status, await visit('/cgi-bin/page')]).toEqual([1, 500]);
-  const [, command] = /"ruche (rollback [^"]+)"/.exec(output) ?? [];
-  expect(await cluster.ruche(`${command} --yes`)).toMatchObject({ status: 0 });
-  expect(await visit('/cgi-bin/page')).toBe(200);
+  expect([status, await visit('/cgi-bin/page')]).toEqual([1, 200]);
 });
 
 test('a health check does not excuse a missing home page, but --accept-status does', async () => {

@@ -66,9 +66,7 @@ describe('rolling back data', requiresBtrfs, () => {
 
   test('a release that rewrites its data and crashes is rolled back, byte for byte', async () => {
     await expect.poll(() => ruche('volume snapshot ls shop_data --json')).toContain('automatic');
-    expect(await deploy('app:2', `${MIGRATE}; exit 1`)).toContain(
-      'it is rolled back automatically, together with its data',
-    );
+    expect(await deploy('app:2', `${MIGRATE}; exit 1`)).toContain('that data returns too');
     const { State, Notes } = await failure();
     expect(State, Notes.join('\n')).toBe('rolled-back');
     expect(await checksums()).toBe(original);
@@ -86,7 +84,7 @@ describe('rolling back data', requiresBtrfs, () => {
     await inside('echo honey > /data/order; touch /tmp/crash');
     const { State, Notes } = await failure();
     expect(State).toBe('failed');
-    expect(Notes.join('\n')).toMatch(/may have served writes.*--data/s);
+    expect(Notes.join('\n')).toMatch(/has changed volume.* shop_data.*--data/s);
     expect(await exported('order')).toBe('honey\n');
   });
 

@@ -305,7 +305,12 @@ export class ClusterData {
       operations,
       backups,
       takeSnapshots,
-      compareSnapshots: (nodeId, ids, signal) => call(nodeId, signal, ({ data }) => data.hasChangedSince(ids)),
+      comparisons: {
+        compareSnapshots: (nodeId, ids, signal) => call(nodeId, signal, ({ data }) => data.hasChangedSince(ids)),
+        // Simulated entries have no times, so only an empty volume is known to be unchanged.
+        hasChangedSince: (nodeId, { Name }, _sinceMs, signal) =>
+          call(nodeId, signal, ({ data }) => data.open(Name).entries.length > 0),
+      },
       sendHolders,
       reviewCopies: (nodeId, signal) => reviewCopies({ manager, transport: copyTransport }, nodeId, signal),
       standby,

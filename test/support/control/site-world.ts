@@ -1,3 +1,4 @@
+import { earlyVerdictJob } from '../../../src/control/stacks/deployment/comparison/early-verdict.ts';
 import {
   combineResponses,
   type ExaminationPlan,
@@ -36,7 +37,9 @@ export class SiteWorld extends OperationWorld {
   /** Whether all tasks listen only on the address of their hostname. */
   listensOnHostname = false;
   readonly #histories = new RequestHistories();
-  readonly #job = releaseVerdictJob(() => Promise.reject(new Error('the world responds in place of the nodes')));
+  readonly #jobs = [releaseVerdictJob, earlyVerdictJob].map((create) =>
+    create(() => Promise.reject(new Error('the world responds in place of the nodes'))),
+  );
 
   constructor() {
     super();
@@ -70,11 +73,12 @@ export class SiteWorld extends OperationWorld {
   #endSecond(): void {
     for (const service of [...this.view.list('service')])
       for (const [index, path] of this.visits.entries()) this.#visit(service, path, index);
-    for (const key of this.#job.keys(this.view)) {
-      const plan = this.#job.input(this.view, key);
-      const outcome = plan && ({ kind: 'succeeded', result: this.examine(plan) } as const);
-      this.commit(outcome && this.#job.record(this.view, key, outcome, this.context));
-    }
+    for (const job of this.#jobs)
+      for (const key of job.keys(this.view)) {
+        const plan = job.input(this.view, key);
+        const outcome = plan && ({ kind: 'succeeded', result: this.examine(plan) } as const);
+        this.commit(outcome && job.record(this.view, key, outcome, this.context));
+      }
   }
 
   #visit(service: Service, path: string, index: number): void {
@@ -93,7 +97,7 @@ export class SiteWorld extends OperationWorld {
   }
 
   #respond({ tasks, trafficOf }: NodeQuery): NodeExamination {
-    const examined = tasks.map(({ taskId, requests, publishedPorts }) => {
+    const examined = tasks.map(({ taskId, requests, publishedPorts, includesReadiness }) => {
       const task = this.view.get('task', taskId) as Task;
       for (const request of requests) this.requested.add(formatRouteRequest(request));
       const ports = [...this.agents.exposedPorts(task), ...publishedPorts];
@@ -105,6 +109,7 @@ export class SiteWorld extends OperationWorld {
         openPorts: isOnHostname ? [] : listening,
         singleAddressPorts: isOnHostname ? listening : [],
         responses: requests.map(({ Path }) => this.agents.respond(task, Path)),
+        ...(includesReadiness && { readinessStatus: this.agents.respond(task, '/') }),
       };
     });
     const traffic = trafficOf.flatMap((serviceId) => {

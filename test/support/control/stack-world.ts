@@ -22,6 +22,7 @@ import {
 } from '../../../src/control/index.ts';
 import { runToCompletion } from '../../../src/control/runtime/steps.ts';
 import type { ExaminationPlan, Examinations } from '../../../src/control/stacks/deployment/comparison/examine.ts';
+import { dataComparisonJob } from '../../../src/control/stacks/deployment/rollout/data-comparison.ts';
 import {
   type ContainerSpec,
   featureLevels,
@@ -39,6 +40,9 @@ import {
   stackId,
 } from '../../../src/model/index.ts';
 import { World } from './world.ts';
+
+const unreachableNode = () => Promise.reject(new Error('the world responds in place of the nodes'));
+const comparisonJob = dataComparisonJob({ compareSnapshots: unreachableNode, hasChangedSince: unreachableNode });
 
 export type RequestedService = NonNullable<StackRequest['Services']>[number];
 export const Labels = { [STACK_LABEL]: 'shop' };
@@ -200,9 +204,26 @@ export class StackWorld extends World {
     for (let seconds = 0; isInProgress(this.record.State); seconds++) {
       expect(seconds, JSON.stringify(this.stack.Deployment)).toBeLessThan(600);
       this.run(1);
+      this.compareData();
       eachSecond?.();
     }
     return this.record;
+  }
+
+  /** What the nodes find when they compare the volumes of a failed release. */
+  comparedData: 'changed' | 'unchanged' | 'unreadable' = 'changed';
+
+  compareData(): void {
+    for (const key of comparisonJob.keys(this.view)) {
+      const { Compared = [] } = comparisonJob.input(this.view, key)?.data ?? {};
+      const result = this.comparedData === 'changed' ? Compared.flatMap(({ Volumes }) => Volumes) : [];
+      const outcome =
+        this.comparedData === 'unreadable'
+          ? ({ kind: 'failed', error: new Error('the disk is full'), failures: 9 } as const)
+          : ({ kind: 'succeeded', result } as const);
+      const write = comparisonJob.record(this.view, key, outcome, { now: this.clock.now(), random: this.random });
+      if (write !== undefined) this.apply([write]);
+    }
   }
 
   /** Returns how the running release behaves. In a world without this method, releases are not compared. */

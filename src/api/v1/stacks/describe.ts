@@ -11,10 +11,12 @@ import {
   awaitsCheck,
   contentOf,
   defaultRollbackTarget,
+  hasWorkingEntryPoint,
   isDirty,
   latestRecord,
   matchesRevision,
   servicesOfStack,
+  servingTasks,
   stackOf,
   stackVolumeLocations,
   timeOfDay,
@@ -28,6 +30,7 @@ import {
   pinDigest,
   presentServiceSpec,
   type RevisionRecord,
+  regressionsOf,
   type ServiceProgress,
   type StoredStack,
   stackId,
@@ -131,7 +134,7 @@ export function describeSteps(view: View, stack: StoredStack, record: RevisionRe
     Index: stack.Internal.Revision,
     Revision: describeRecord(view, stack, record),
     Services: (deployment?.Services ?? []).map((entry) =>
-      withPendingVerdict(describeProgress(view, entry), deployment),
+      withVisitors(view, describeProgress(view, entry), deployment),
     ),
     Rollback: (deployment?.Rollback ?? []).map((entry) => describeProgress(view, entry)),
     Suspended: deployment?.Phase === 'rollout' && deployment.ProgressAt === undefined,
@@ -218,11 +221,23 @@ function isRollingOutUpgrade(view: View, stack: StoredStack): boolean {
 
 type ServiceStatus = DeploymentStatus['Services'][number];
 
-/** A service whose tasks are ready is not done from the user's point of view while it responds with errors. */
-function withPendingVerdict(entry: ServiceStatus, deployment: Deployment | undefined): ServiceStatus {
-  const regressions = deployment?.Verdict?.State === 'pending' ? deployment.Verdict.Regressions : [];
-  const isWaiting = entry.State === 'done' && regressions.some(({ Service }) => Service === entry.Name);
-  return isWaiting ? { ...entry, State: 'rolling', HasErrors: true } : entry;
+/** Adds what visitors get. A service whose tasks are ready is not done from the user's point of view while it responds with errors. */
+function withVisitors(view: View, entry: ServiceStatus, deployment: Deployment | undefined): ServiceStatus {
+  if (deployment === undefined || entry.State === 'waiting' || entry.State === 'failed') return entry;
+  const { Phase, Rollback, Verdict, Services } = deployment;
+  const [live] = view.byName('service', entry.Name);
+  if (live === undefined || Phase !== 'rollout' || Rollback !== undefined) return entry;
+  const serving = servingTasks(view, live);
+  const hadVisitors = hasWorkingEntryPoint(Services.find(({ Name }) => Name === entry.Name)?.Baseline);
+  const isDown = hadVisitors && entry.State === 'rolling' && entry.Desired > 0 && serving.length === 0;
+  const status: ServiceStatus = isDown ? { ...entry, IsDown: true } : entry;
+  const regressions = regressionsOf(Verdict);
+  const regression = regressions.find(({ Service }) => Service === entry.Name);
+  if (regression === undefined) return status;
+  const { Routine: _routine, AwaitsCheck: _awaitsCheck, ...rest } = status;
+  const { Message, TaskID } = regression;
+  const getsTraffic = entry.State === 'done' || serving.some(({ ID }) => ID === TaskID);
+  return { ...rest, State: 'rolling', Message, ...(TaskID && { TaskID }), ...(getsTraffic && { HasErrors: true }) };
 }
 
 function describeProgress(view: View, entry: ServiceProgress): ServiceStatus {
@@ -231,6 +246,7 @@ function describeProgress(view: View, entry: ServiceProgress): ServiceStatus {
   const status = view.get('task', TaskID ?? '')?.Status;
   const isRoutine =
     State === 'rolling' && status !== undefined && status.Err === undefined && !isTerminal(status.State);
+  const isPreparing = State === 'rolling' && TaskID === undefined && Ready === 0 && Message !== undefined;
   const startPeriodMs = State === 'rolling' ? taskStartPeriodMs(live?.Spec ?? {}) : 0;
   return {
     Name,
@@ -240,7 +256,7 @@ function describeProgress(view: View, entry: ServiceProgress): ServiceStatus {
     WaitsFor: [...WaitsFor],
     ...(Message && { Message }),
     ...(TaskID && { TaskID }),
-    ...(isRoutine && { Routine: true }),
+    ...((isRoutine || isPreparing) && { Routine: true }),
     ...(isRoutine && awaitsCheck(view, entry) && { AwaitsCheck: true }),
     ...(startPeriodMs > 0 && { StartPeriodSeconds: Math.ceil(startPeriodMs / 1_000) }),
     ...(State === 'rolling' && live?.Internal.Canary?.IsWaiting && { AwaitsPromotion: true }),

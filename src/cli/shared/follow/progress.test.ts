@@ -23,7 +23,15 @@ function status(Services: Entry[], Rollback: Entry[] = []): DeploymentStatus {
 
 function open(terminal: object = {}) {
   const writes: string[] = [];
-  return { writes, display: progressDisplay('shop', { ...terminal, write: (text: string) => writes.push(text) }, {}) };
+  return {
+    writes,
+    display: progressDisplay(
+      'shop',
+      { ...terminal, write: (text: string) => writes.push(text) },
+      {},
+      async () => 'KeyError',
+    ),
+  };
 }
 
 beforeEach(() => void vi.useFakeTimers());
@@ -38,7 +46,6 @@ test('a log gets each change once, the cause of a wait, a line during a silence,
   display.update(status([failed], [entry('web', { State: 'done', Ready: 2 })]));
   display.close();
   expect(writes.join('').split('\n')).toEqual([
-    '[0:00] web  updating     0/2',
     '[0:04] web  updating     0/2  the task is in the state assigned',
     '[0:34] web  updating     0/2  the task is in the state assigned',
     '[0:34] web  failed       0/2  crashed',
@@ -129,11 +136,43 @@ test('a log gets changing numbers only every 30 seconds', () => {
   expect(writes.map((line) => line.slice(1, 5))).toEqual(['0:00', '0:30', '1:00', '1:30']);
 });
 
-test('the command to roll back appears as soon as visitors get errors', () => {
+test('errors for visitors are announced immediately and once, with the last log line and the way out', async () => {
   const { writes, display } = open();
-  display.update(status([entry('web', { Ready: 2, HasErrors: true, Message: 'HTTP status 502' })]));
+  for (const Ready of [1, 2])
+    display.update(status([entry('web', { Ready, HasErrors: true, Message: 'HTTP status 502', TaskID: 't' })]));
+  await vi.advanceTimersByTimeAsync(0);
   display.close();
-  expect(writes.join('')).toContain('To roll back now:   ruche rollback shop 1');
+  expect(writes).toEqual([
+    '[0:00] Visitors of web get errors: HTTP status 502\n',
+    '[0:00]   Its last log line:  KeyError\n',
+    '[0:00]   To roll back now:   ruche rollback shop 1\n',
+  ]);
+});
+
+test.each([
+  [2_000, false],
+  [3_500, true],
+])('a service without a task for %d ms is announced: %s', async (ms, isAnnounced) => {
+  const { writes, display } = open();
+  display.update(
+    status([entry('web', { IsDown: true, Routine: true, AwaitsCheck: true, Message: 'connection refused' })]),
+  );
+  await vi.advanceTimersByTimeAsync(ms);
+  display.update(status([entry('web', { Ready: 2 })]));
+  await vi.advanceTimersByTimeAsync(3_000);
+  display.close();
+  expect(writes.join('').includes('Visitors of web are not being served: connection refused')).toBe(isAnnounced);
+});
+
+test('a log leaves out unchanged services, and the states that pass within moments', () => {
+  const { writes, display } = open();
+  const db = entry('db', { Action: 'none', State: 'done', Ready: 2 });
+  for (const fields of [{ State: 'waiting', Message: 'waiting for job' }, {}, { State: 'done', Ready: 2 }] as const) {
+    display.update(status([db, entry('web', fields)]));
+    vi.advanceTimersByTime(1_000);
+  }
+  display.close();
+  expect(writes).toEqual(['[0:02] web  ready        2/2\n']);
 });
 
 test('a terminal erases a wait that has ended, and a log keeps it', () => {

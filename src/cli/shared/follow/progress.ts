@@ -2,6 +2,7 @@
 import { commandOf, type DeploymentStatus, progressRow, type ProgressRow as Row } from '../../../contract/index.ts';
 import { isInProgress } from '../../../model/index.ts';
 import { paint, printable, type Style, terminalText } from '../output.ts';
+import { type ReadLastLine, VisitorNotice } from './visitor-notice.ts';
 
 type Entry = DeploymentStatus['Services'][number];
 
@@ -9,7 +10,7 @@ const FRAME_MS = 100;
 const SPINNER = '⠋⠙⠹⠸⠼⠴⠦⠧⠇⠏';
 /** A log gets a line after this much silence, because some CI systems end a job that prints nothing. */
 const HEARTBEAT_MS = 30_000;
-/** A log gets the message about a starting task once it has been the same for this long. */
+/** A log gets the line of a service that waits or starts once it has been the same for this long. */
 const ROUTINE_MS = 4_000;
 /** This long after the time of a normal start, the user learns how to end the wait. */
 const STALL_MARGIN_MS = 10_000;
@@ -44,7 +45,12 @@ interface Renderer {
   close(): void;
 }
 
-export function progressDisplay(stack: string, screen: Screen, env = process.env): ProgressDisplay {
+export function progressDisplay(
+  stack: string,
+  screen: Screen,
+  env = process.env,
+  readLastLine: ReadLastLine = async () => undefined,
+): ProgressDisplay {
   const startedAt = performance.now();
   // Some CI systems provide a terminal, but they record every frame.
   const isLive = screen.isTTY === true && env.TERM !== 'dumb' && !env.CI;
@@ -54,6 +60,7 @@ export function progressDisplay(stack: string, screen: Screen, env = process.env
   const announce = (line: string) => renderer.announce(line);
   const stall = new DelayedNotice(announce);
   const advice = new DelayedNotice(announce);
+  const visitors = new VisitorNotice(announce, readLastLine);
   const quiet = normalStartFilter();
   return {
     update(status) {
@@ -68,8 +75,9 @@ export function progressDisplay(stack: string, screen: Screen, env = process.env
       if (!isRollback) {
         const isOver = hasEnded || Revision.Failure !== undefined;
         const rows = Services.map((entry) => rowOf(quiet(entry), { isRollback, isOver }));
-        renderer.show(rows, isOver ? [] : [...canaryNotice(Services), ...errorNotice(stack, status)]);
+        renderer.show(rows, isOver ? [] : canaryNotice(Services));
       }
+      visitors.update(stack, status);
       if (hasRollback && !isRollback) {
         isRollback = true;
         renderer.close();
@@ -89,6 +97,7 @@ export function progressDisplay(stack: string, screen: Screen, env = process.env
     close() {
       stall.close();
       advice.close();
+      visitors.close();
       renderer.close();
     },
   };
@@ -102,6 +111,8 @@ function normalStartMs({ StartPeriodSeconds = 0 }: Pick<Entry, 'StartPeriodSecon
 function normalStartFilter(): (entry: Entry) => Entry {
   const firstSeenAt = new Map<string, number>();
   return (entry) => {
+    // `VisitorNotice` has the details.
+    if (entry.HasErrors) return { ...entry, Message: 'responding with errors', Routine: true };
     if (!entry.AwaitsCheck) return entry;
     const task = entry.TaskID ?? entry.Name;
     const since = firstSeenAt.get(task) ?? performance.now();
@@ -170,21 +181,6 @@ function canaryNotice(entries: readonly Entry[]): string[] {
   ]);
 }
 
-/** Visitors get these errors while the deployment waits, so the user learns immediately how to end them. */
-function errorNotice(stack: string, { Services, Revision }: DeploymentStatus): string[] {
-  const { RollbackTo, RollbackNeedsData } = Revision;
-  const failing = Services.find(({ HasErrors }) => HasErrors);
-  if (failing === undefined) return [];
-  const service = printable(failing.Name);
-  return [
-    `${service} has the traffic, and responds with errors. It may only be starting, so the deployment waits.`,
-    `  To see its output:  ${commandOf({ Kind: 'read-logs', Service: service })}`,
-    ...(RollbackTo === undefined || RollbackNeedsData
-      ? []
-      : [`  To roll back now:   ${commandOf({ Kind: 'roll-back-stack', Stack: stack, Revision: RollbackTo })}`]),
-  ];
-}
-
 function formatColumns(rows: readonly Row[]): (row: Row) => string {
   const nameWidth = Math.max(...rows.map(({ name }) => name.length));
   const countWidth = Math.max('0/0'.length, ...rows.map(({ count }) => count.length));
@@ -200,6 +196,11 @@ function formatElapsed(startedAt: number): string {
 /** Identifies a line of a log. One that differs only in its numbers, such as those of ready tasks or of bytes, is a repeat. */
 function eventOf({ name, state, message }: Row): string {
   return [name, state, message.replaceAll(/\b\d[\d.]*( ?[kKMG]?i?B)?/g, '')].join(' ');
+}
+
+/** Reports whether a row shows a state that every release passes through, and that matters only if it lasts. */
+function isPassing({ kind, state, message, isRoutine }: Row): boolean {
+  return isRoutine || state === 'waiting' || (kind === 'active' && message === '');
 }
 
 class AppendedLines implements Renderer {
@@ -222,10 +223,7 @@ class AppendedLines implements Renderer {
     this.#rows = rows;
     for (const row of rows) {
       this.#defer(row);
-      const message = row.isRoutine ? '' : row.message;
-      // A waiting service has nothing to report until the cluster has looked at it.
-      if (row.kind === 'idle' && message === '' && ['waiting', 'unchanged'].includes(row.state)) continue;
-      this.#printOnce({ ...row, message });
+      if (!isPassing(row) && row.state !== 'unchanged') this.#printOnce(row);
     }
     const text = notice.join('\n');
     if (text !== '' && text !== this.#notice) this.#screen.write(terminalText(`\n${text}\n\n`));
@@ -258,7 +256,7 @@ class AppendedLines implements Renderer {
     if (previous?.event === event) return;
     clearTimeout(previous?.timer);
     this.#deferred.delete(row.name);
-    if (!row.isRoutine) return;
+    if (!isPassing(row)) return;
     const printLatest = () => this.#printOnce(this.#rows.find(({ name }) => name === row.name) ?? row);
     this.#deferred.set(row.name, { event, timer: setTimeout(printLatest, ROUTINE_MS).unref() });
   }

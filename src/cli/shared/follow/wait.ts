@@ -16,6 +16,7 @@ import { cliError } from '../errors.ts';
 import { detachOnInterrupt } from '../interrupt.ts';
 import { paint, printable, terminalText } from '../output.ts';
 import { type ProgressDisplay, progressDisplay, type Screen } from './progress.ts';
+import { readLastLogLine } from './visitor-notice.ts';
 
 /** A log with this many lines may have been cut. */
 const LONG_LOG_LINES = 20;
@@ -24,6 +25,8 @@ const MAX_OUTAGE_MS = 120_000;
 const RETRY_DELAY_MS = 1_000;
 /** How long after a deployment the command waits for certificates and standbys. An ACME order or a small copy takes a few seconds. */
 const PENDING_WORK_WAIT_MS = 20_000;
+
+const NEXT_RELEASE = `Once you have fixed the cause, run: ${commandOf({ Kind: 'deploy' })}`;
 
 /** The revision to follow, and the `Index` of the last step that was seen. */
 interface Position {
@@ -89,7 +92,8 @@ export async function followDeployment(
     `  To follow it:  ${commandOf({ Kind: 'follow-deployment', Stack: name })}`,
     `  To cancel it:  ${commandOf({ Kind: 'cancel-deployment', Stack: name })}`,
   ];
-  return await withProgress(progressDisplay(name, screenOf(flags)), onDetach.join('\n'), async (display) => {
+  const progress = progressDisplay(name, screenOf(flags), process.env, (taskId) => readLastLogLine(daemon, taskId));
+  return await withProgress(progress, onDetach.join('\n'), async (display) => {
     const query: Position = { revision };
     for (;;) {
       const status = await fetchStatus(daemon, name, query, display);
@@ -181,6 +185,7 @@ async function fetchStatus(daemon: DaemonAddress, name: string, query: Position,
   }
 }
 
+/** The last line is the result or the next step. A note about an exception, such as damaged data, comes before it. */
 export function describeResult(name: string, status: DeploymentStatus, durationMs?: number): string[] {
   const { Revision: revision } = status;
   const { Number: number, Origin, State, RollbackTo, Notes, CreatedAt, EndedAt = CreatedAt } = revision;
@@ -191,15 +196,15 @@ export function describeResult(name: string, status: DeploymentStatus, durationM
     const result = `${paint('green', `Revision ${number} of ${name} is running.`)} The deployment took ${duration}.`;
     const copies = (status.Standbys ?? []).map((summary) => describeCopy(summary, status));
     const warnings = (status.Warnings ?? []).map((message) => paint('yellow', printable(`Warning: ${message}.`)));
-    return [result, ...describeUrls(status), ...copies, ...notes, ...warnings, ...describeUndoneJobs(status)];
+    return [...notes, result, ...describeUrls(status), ...copies, ...warnings, ...describeUndoneJobs(status)];
   }
   return [
     paint('red', printable(`Revision ${number} of ${name} failed: ${describeFailure(revision)}`)),
     ...describeLog(status),
     ...(status.FailureHint === undefined ? [] : [printable(status.FailureHint)]),
-    ...(State === 'rolled-back' ? [`The stack is back at revision ${RollbackTo}.`] : []),
-    ...notes,
     ...adviseInvestigation(revision),
+    ...notes,
+    ...(State === 'rolled-back' ? [`The stack is back at revision ${RollbackTo}. ${NEXT_RELEASE}`] : []),
   ];
 }
 

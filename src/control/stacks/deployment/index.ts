@@ -12,11 +12,13 @@
 
 export {
   entryPointBaselines,
+  hasWorkingEntryPoint,
   isCompared,
   observationsOf,
   planBaselineExamination,
   planResponseExamination,
 } from './comparison/baseline.ts';
+export { earlyVerdictJob } from './comparison/early-verdict.ts';
 export { entryPointsOf, routesOfSpecs } from './comparison/entry-points.ts';
 export {
   type EntryPointExamination,
@@ -25,6 +27,7 @@ export {
   type ExamineNode,
   examineServices,
   planExamination,
+  servingTasks,
 } from './comparison/examine.ts';
 export {
   ERROR_PERIOD_MS,
@@ -109,7 +112,7 @@ export { recordsWrittenBy, stackVolumeLocations } from './revisions/stack-volume
 export { untrackedDataWarnings } from './revisions/untracked-data.ts';
 export { upgradedSince } from './revisions/upgraded-data.ts';
 export { adviseMembers, awaitsCheck } from './rollout/cluster-members.ts';
-export { type CompareSnapshots, dataComparisonJob } from './rollout/data-comparison.ts';
+export { type ComparisonIo, dataComparisonJob } from './rollout/data-comparison.ts';
 export { templateOfUpgrade } from './rollout/data-upgrade.ts';
 export {
   cancelDeployment,

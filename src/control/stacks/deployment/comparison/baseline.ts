@@ -222,6 +222,10 @@ export function hasWorked(baseline: EntryPointBaseline): boolean {
   return hasResponded(baseline) || baseline.WasListening === true || baseline.WorkingRequests !== undefined;
 }
 
+export function hasWorkingEntryPoint(baseline: ReleaseBaseline | undefined): boolean {
+  return baseline?.EntryPoints.some(hasWorked) ?? false;
+}
+
 /**
  * Returns what a new task must do before it is ready. The requests count only with the order `start-first`. Otherwise,
  * no old task could take the traffic meanwhile, and an application may need a visit to its upgrade page.

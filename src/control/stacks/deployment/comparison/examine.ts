@@ -13,6 +13,7 @@ import {
   type ServiceId,
   type ServiceSpec,
   type SiteResponse,
+  type Task,
   type TaskExamination,
   type TaskId,
   type TaskQuery,
@@ -35,6 +36,9 @@ export type ExamineNode = (nodeId: NodeId, query: NodeQuery, signal: AbortSignal
 export interface Subject {
   readonly service: Service;
   readonly entryPoints: readonly EntryPoint[];
+  /** The task that stands for all. The default is the newest ready one. */
+  readonly task?: Task;
+  readonly includesReadiness?: true;
 }
 
 /** What to ask the nodes. It is plain data, so that a leader job can notice when it changes. */
@@ -43,7 +47,7 @@ export interface ExaminationPlan {
     readonly name: string;
     readonly id: ServiceId;
     readonly entryPoints: readonly EntryPoint[];
-    /** One ready task, which stands for all. It is absent if the service has none. */
+    /** One task, which stands for all. It is absent if the service has none. */
     readonly task: { readonly nodeId: NodeId; readonly query: TaskQuery } | undefined;
   }>;
   readonly proxies: ReadonlyArray<{ readonly id: NodeId; readonly name: string }>;
@@ -66,7 +70,9 @@ export interface EntryPointExamination {
 export interface ServiceExamination {
   /** It is absent if the service has no ready task, or if that task could not be examined. */
   readonly task:
-    | (Pick<TaskExamination, 'hasHealthCheck' | 'isListening' | 'openPorts'> & { readonly id: TaskId })
+    | (Pick<TaskExamination, 'hasHealthCheck' | 'isListening' | 'openPorts' | 'readinessStatus'> & {
+        readonly id: TaskId;
+      })
     | undefined;
   readonly entryPoints: readonly EntryPointExamination[];
   /** What could not be examined, and why. */
@@ -83,18 +89,23 @@ export function databasePortOf(spec: ServiceSpec): number | undefined {
   return database.name === 'PostgreSQL' ? POSTGRESQL_PORT : MYSQL_PORT;
 }
 
+/** Returns the tasks of any version that get a service's traffic. */
+export function servingTasks(view: View, service: Service): Task[] {
+  return [...view.tasksOfService(service.ID)].filter(
+    (task) => isLive(task) && isKnownReady(view, task) && roleOf(view, task) !== 'standby',
+  );
+}
+
 export function planExamination(view: View, subjects: readonly Subject[], timeoutMs: number): ExaminationPlan {
-  const services = subjects.map(({ service, entryPoints }) => {
-    const serving = [...view.tasksOfService(service.ID)].filter(
-      (task) => isLive(task) && isKnownReady(view, task) && roleOf(view, task) !== 'standby',
-    );
-    const { ID: taskId, NodeID: nodeId } = newestOf(serving) ?? {};
+  const services = subjects.map(({ service, entryPoints, task: chosen, includesReadiness }) => {
+    const { ID: taskId, NodeID: nodeId } = chosen ?? newestOf(servingTasks(view, service)) ?? {};
     const requests = entryPoints.flatMap(({ request }) => request ?? []);
     const targets = entryPoints.filter(({ route }) => route === undefined).map(({ port }) => port);
     const publishedPorts = [...new Set([...targets, databasePortOf(service.Spec)])].filter(
       (port) => port !== undefined,
     );
-    const task = taskId && nodeId ? { nodeId, query: { taskId, requests, publishedPorts } } : undefined;
+    const query = { requests, publishedPorts, ...(includesReadiness && { includesReadiness }) };
+    const task = taskId && nodeId ? { nodeId, query: { taskId, ...query } } : undefined;
     return { name: nameOfSpec(service.Spec), id: service.ID, entryPoints, task };
   });
   return { services, proxies: subjects.some(hasRoutes) ? runningProxies(view) : [], timeoutMs };

@@ -34,6 +34,8 @@ import {
   currentVersion,
   describeMissingPrimary,
   isGlobal,
+  isLive,
+  isOutdated,
   isPaused,
   isRolling,
   newestOf,
@@ -186,6 +188,13 @@ function hasReached(state: Readiness['state'], minimum: Stage): boolean {
 export function meetsCondition({ state }: Readiness, condition: ServiceDependency['Condition']): boolean {
   const required = { started: 'started', healthy: 'ready', completed: 'settled' } as const;
   return hasReached(state, required[condition]);
+}
+
+/** Reports whether a task of an earlier version still runs, and is not about to stop. */
+export function hasOldTask(view: View, service: Service): boolean {
+  for (const task of view.tasksOfService(service.ID))
+    if (isLive(task) && task.Status.State === 'running' && isOutdated(view, service, task)) return true;
+  return false;
 }
 
 /** The replicas of a service that do not work. */

@@ -50,7 +50,10 @@ test.each([1, 9])('a rename that is canceled after %i s never has two writers', 
 test('a rename is not rolled back after another image has opened the data', () => {
   const { world, finish } = deployed();
   world.start([db('postgres', 'crash:1')]);
-  expect(finish()).toMatchObject({ State: 'failed', Notes: [expect.stringContaining('has already run')] });
+  expect(finish()).toMatchObject({
+    State: 'failed',
+    Notes: [expect.stringContaining('has already run'), expect.stringContaining('ruche rollback shop 1')],
+  });
 });
 
 test('a partial deployment refuses a rename, but adds a service that shares a volume', () => {

@@ -18,7 +18,6 @@ import { planDataRollback, snapshotHoldJob } from '../../../data/operations/inde
 import type { LeaderJob } from '../../../runtime/leader-job.ts';
 import { putIfUnchanged } from '../../../runtime/writes.ts';
 import { listOperations } from '../../../volumes/records/index.ts';
-import { dataComparisonJob } from './data-comparison.ts';
 import { dataRollbackTarget, releaseSnapshotJob } from './release-snapshots.ts';
 
 const container = {
@@ -33,14 +32,11 @@ const web = (image: string) =>
     UpdateConfig: { Order: 'start-first', Parallelism: 1 },
   });
 const snapshotJob = releaseSnapshotJob(() => expect.unreachable());
-const comparisonJob = dataComparisonJob(() => expect.unreachable());
 const holdJob = snapshotHoldJob(() => expect.unreachable());
 
 /** The ID of each snapshot lists the images that were running when it was taken. */
 class DataWorld extends SiteWorld {
   failingJob: LeaderJob | undefined;
-  /** What a node finds when it compares volumes with their snapshots. */
-  hasChangedData = false;
 
   constructor(services = [db('db:1')]) {
     super();
@@ -73,7 +69,6 @@ class DataWorld extends SiteWorld {
     const record = super.finish(() => {
       this.attempt(snapshotJob, [`[${this.startedImages}]`]);
       this.attempt(operationJob, {});
-      this.attempt(comparisonJob, this.hasChangedData);
       eachSecond?.();
     });
     expect(this.view.count('volumeHold')).toBe(0);
@@ -224,15 +219,15 @@ const app = (image: string) =>
   });
 
 test.each([
-  ['has changed', undefined],
-  ['may have changed', comparisonJob],
-])('a release that %s its volume stops if another service has data too', (reason, failingJob) => {
+  ['has changed', 'changed'],
+  ['may have changed', 'unreadable'],
+] as const)('a release that %s its volume stops if another service has data too', (reason, comparedData) => {
   const world = new DataWorld([db('db:1'), app('app:1')]);
-  Object.assign(world, { hasChangedData: true, failingJob });
+  world.comparedData = comparedData;
   const { State, Notes = [] } = world.deploy([db('db:1'), app('unready:1')]);
   expect([State, world.restored, world.images.app]).toEqual(['failed', [], 'unready:1']);
   expect(Notes.join()).toContain(`the release ${reason} volume shop_files`);
-  expect(Notes.join()).toMatch(/"ruche rollback shop 1".*"ruche rollback shop 1 --data"/);
+  expect(Notes.join()).toMatch(/"ruche rollback shop 1 --data".*"ruche rollback shop 1"\.$/);
 });
 
 test('the snapshots of two groups are taken side by side, before the release and between their tasks', () => {
@@ -260,14 +255,14 @@ test('a recognized database that never becomes ready gets its data back, althoug
   const world = new DataWorld([db('db:1'), app('app:1')]);
   const images = new Map([['shop_db', { volumes: [], withChangedFiles: [], database: 'PostgreSQL' as const }]]);
   world.volumeInputs = { images, anonymous: [], inventory: { volumes: [], unreachable: [] } };
-  world.hasChangedData = true;
   const notes = world.start([db('unready:1'), app('app:1')]).notes.map(({ message }) => message);
-  expect(notes).toContainEqual(expect.stringContaining('together with its data'));
+  expect(notes).toContainEqual(expect.stringContaining('that data returns too'));
   expect([world.finish().State, world.restored, world.images.db]).toEqual(['rolled-back', ['[app:1]'], 'db:1']);
 });
 
 test('a release that has left its volume unchanged is rolled back without a restore, and a migration stays', () => {
   const world = new DataWorld([db('db:1'), app('app:1')]);
+  world.comparedData = 'unchanged';
   const notes = world.start([db('db:1'), app('unready:1')]).notes.map(({ message }) => message);
   expect(notes).toContainEqual(expect.stringContaining('unless it has changed volume shop_files'));
   expect(world.finish().Notes).toContainEqual(expect.stringMatching(/does not undo .* in volume shop_data/));

@@ -28,7 +28,7 @@ import type { WriteContext } from '../../../runtime/write-context.ts';
 import { holdCreation, holdReduction, holdStatus } from '../../../volumes/holds/index.ts';
 import { findOperation } from '../../../volumes/records/index.ts';
 import { contentOf, latestRecord, nameOfSpec, servicesOfStack } from '../revisions/lookup.ts';
-import { stopDeployment, withNote } from './fail-deployment.ts';
+import { restoredServices, stopDeployment, withNote } from './fail-deployment.ts';
 import { describeUnusable, observePreReleaseSnapshots } from './pre-release-snapshots.ts';
 import { activeProgress, withDeployment, withPause } from './progress.ts';
 import type { Batch } from './write-batch.ts';
@@ -50,7 +50,8 @@ interface Step extends WriteContext {
 export function advanceDataRollback(stack: StoredStack, data: DataRollback, step: Step): StoredStack {
   if (data.Phase === 'requested') return holdServices(stack, data, step);
   if (data.Phase === 'stopping') return awaitStop(stack, data, step);
-  if (data.Phase === 'comparing') return withPause(stack, 'checking whether the release has changed the data');
+  if (data.Phase === 'checking' || data.Phase === 'comparing')
+    return withPause(stack, 'checking whether the release has changed the data');
   return data.OperationID === undefined ? startRestore(stack, data, step) : awaitRestore(stack, data, step);
 }
 
@@ -68,10 +69,12 @@ function holdServices(stack: StoredStack, data: DataRollback, { view, batch, now
  */
 function awaitStop(before: StoredStack, data: DataRollback, { view }: Step): StoredStack {
   const stack = observePreReleaseSnapshots(view, before);
-  const objections = describeUnusable(stack, data.Services);
+  const objections = describeUnusable(stack, restoredServices(data));
   if (objections.length > 0) return fail(objections.reduce(withNote, stack), 'it could have discarded writes');
-  if (holdStatus(view, stack.ID)?.stopping.length) return withPause(stack, 'stopping the tasks to restore the data');
-  return withDeployment(stack, { Data: { ...data, Phase: data.OnlyCompares ? 'comparing' : 'restoring' } });
+  if (holdStatus(view, stack.ID)?.stopping.length) return withPause(stack, 'stopping the tasks of the release');
+  return withDeployment(stack, {
+    Data: { ...data, Phase: data.OnlyCompares || data.Compared ? 'comparing' : 'restoring' },
+  });
 }
 
 function startRestore(stack: StoredStack, data: DataRollback, step: Step): StoredStack {

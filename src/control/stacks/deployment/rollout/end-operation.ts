@@ -14,10 +14,10 @@ import { unchanged } from '../../../runtime/writes.ts';
 import { type Payload, payloadsOf } from '../../../services/rotated/index.ts';
 import { payloadRemoval } from '../../../services/writes/index.ts';
 import { latestRecord, nameOfSpec, withLatestRecord } from '../revisions/lookup.ts';
+import { hasOldTask } from '../revisions/readiness.ts';
 import { withNote } from './fail-deployment.ts';
 import { withKillNotes } from './kill-notes.ts';
 import { withDeployment } from './progress.ts';
-import { hasOldTask } from './release-checks.ts';
 import { removeUnlessUsed } from './remove-and-clean-up.ts';
 import type { Batch } from './write-batch.ts';
 

@@ -12,10 +12,12 @@ import {
   describeVolumes,
   desiredReplicas,
   type Explanation,
+  hasFeatureLevel,
   isFailedCheckReason,
   isJob,
   isScheduled,
   joinAdvice,
+  LEVEL_0_8,
   type OperationSpec,
   orRun,
   type PreReleaseSnapshot,
@@ -24,6 +26,7 @@ import {
   type Service,
   type ServiceProgress,
   type StoredStack,
+  type VolumeComparison,
   volumesOfSnapshot,
 } from '../../../../model/index.ts';
 import type { Transaction, View } from '../../../../store/index.ts';
@@ -35,6 +38,7 @@ import { findOperation } from '../../../volumes/records/index.ts';
 import { compareStack, matches, type ServiceChange } from '../revisions/compare.ts';
 import { putDeployment } from '../revisions/deployments.ts';
 import { contentOf, latestRecord, withLatestRecord } from '../revisions/lookup.ts';
+import { hasOldTask } from '../revisions/readiness.ts';
 import { mayConvertData, mayHaveConvertedData } from '../revisions/stack-volumes.ts';
 import { hasLostUpgrade, hasUpgradedData, upgradedSince } from '../revisions/upgraded-data.ts';
 import { adviseMembers } from './cluster-members.ts';
@@ -45,6 +49,7 @@ import {
   withoutSnapshotsOfWorkers,
 } from './pre-release-snapshots.ts';
 import { initialProgress, withDeployment } from './progress.ts';
+import { planComparisons } from './volume-comparisons.ts';
 
 /** A revision has at most this many notes, because a stack of many jobs could have one for each. */
 const MAX_NOTES = 10;
@@ -99,17 +104,21 @@ export function failDeployment(view: View, failed: StoredStack, failure: Deploym
     );
   const corrected = lost.map(describeLostUpgrade).reduce(withNote, stack);
   const observed = withoutSnapshotsOfWorkers(view, observePreReleaseSnapshots(view, corrected), now);
-  const Data = automaticDataRollback(view, observed);
-  const explained = describeUnusable(observed, [...started.keys()].filter(wasWritten)).reduce(withNote, observed);
-  const unprotected = unsafe.filter(({ name }) => !Data?.Services.includes(name));
+  const restore = automaticDataRollback(view, observed);
+  const unprotected = unsafe.filter(({ name }) => !restore?.Services.includes(name));
+  const comparisons = new Map(unprotected.map((change) => [change, planComparisons(view, observed, change)]));
+  const isCompared = (name: string) => [...comparisons].some(([change, planned]) => change.name === name && planned);
+  const uncompared = [...started.keys()].filter((name) => wasWritten(name) && !isCompared(name));
+  const explained = describeUnusable(observed, uncompared).reduce(withNote, observed);
   const upgraded = unprotected.filter(({ live, desired }) => hasUpgradedData(live?.Spec, desired?.Spec));
   if (upgraded.length > 0)
     return stopDeployment(explained, failure, describeUpgraded(upgraded.map(({ name }) => name)));
-  if (unprotected.length > 0) {
-    const names = formatList(unprotected.map(({ name }) => name));
-    const note = `The stack was not rolled back, because a new image of ${names} has already run with its volumes, and the older image may not be able to read the data.`;
-    return stopDeployment(explained, failure, advise`${note} ${describeManualRollback(view, stack)}`);
+  const unknown = unprotected.map(({ name }) => name).filter((name) => !isCompared(name));
+  if (unknown.length > 0) {
+    const reason = `The stack was not rolled back, because a new image of ${formatList(unknown)} has already run with its volumes, and the older image may not be able to read the data.`;
+    return leaveInPlace(view, explained, failure, reason);
   }
+  const Data = withComparisons(view, explained, restore, comparisons);
 
   const jobs = changes.filter(({ name, live }) => wasWritten(name) && isJob(live?.Spec ?? {}));
   const Rollback = changes.map((change) => {
@@ -209,11 +218,27 @@ export function describeUpgraded(services: readonly string[]): string {
   return `The stack was not rolled back, because the older image of ${formatList(services)} cannot open the upgraded data. Deploy a fix.`;
 }
 
-/** Says why a release stays, although it has snapshots from just before its new tasks started. */
-export function describeChangedData(view: View, stack: StoredStack, data: DataRollback, verb: string): Explanation {
-  const volumes = describeVolumes(data.Remaining.flatMap(volumesOfSnapshot));
-  const reason = `the release ${verb} ${volumes}, and restoring only that could leave it inconsistent with the data of other services`;
-  return advise`The stack was not rolled back, because ${reason}. ${describeManualRollback(view, stack)}`;
+/** Stops a failed release whose data rules out an automatic rollback, and names the manual ones. */
+export function leaveInPlace(view: View, stack: StoredStack, failure: DeploymentFailure, reason: string): StoredStack {
+  const [dataAdvice, nextStep] = adviseManualRollback(view, stack);
+  return stopDeployment([reason, ...dataAdvice].reduce(withNote, stack), failure, nextStep);
+}
+
+/** Says why a release stays after the comparison of its volumes, and what to do next. */
+export function describeChangedData(
+  view: View,
+  stack: StoredStack,
+  volumes: readonly string[],
+  verb: 'has changed' | 'may have changed',
+): Explanation[] {
+  const reason = `The stack was not rolled back, because the release ${verb} ${describeVolumes(volumes)}, and the older version may not be able to read that data.`;
+  const [dataAdvice, nextStep] = adviseManualRollback(view, stack);
+  return [reason, ...dataAdvice, nextStep];
+}
+
+/** Returns the names of the services whose data a rollback replaces. */
+export function restoredServices({ Services, Compared = [] }: DataRollback): string[] {
+  return Services.filter((name) => !Compared.some(({ Service }) => Service === name));
 }
 
 /**
@@ -226,7 +251,8 @@ function describeRemainingData(
   mayHaveRun: boolean,
   offersRollback: boolean,
 ): Explanation[] {
-  const restored = new Set(restore?.Remaining.flatMap(volumesOfSnapshot));
+  const { Remaining = [], Compared = [] } = restore ?? {};
+  const restored = new Set([...Remaining.flatMap(volumesOfSnapshot), ...Compared.flatMap(({ Volumes }) => Volumes)]);
   const { Snapshots = [] } = latestRecord(stack);
   const left = Snapshots.flatMap(volumesOfSnapshot).filter((volume) => !restored.has(volume));
   const command = mayHaveRun && left.length > 0 ? describeDataRollback(stack) : undefined;
@@ -235,9 +261,9 @@ function describeRemainingData(
       `The rollback does not undo what the release has changed in ${describeVolumes(left)}, such as a migration.`,
       ...(offersRollback ? [command] : []),
     ];
-  if (restore === undefined || restore.OnlyCompares) return [];
+  if (restore === undefined || restore.OnlyCompares || Remaining.length === 0) return [];
   return [
-    `The rollback does not undo what ${formatList(restore.Services)} changed in other services, such as a database.`,
+    `The rollback does not undo what ${formatList(restoredServices(restore))} changed in other services, such as a database.`,
   ];
 }
 
@@ -251,16 +277,22 @@ export function describeDataRollback(stack: StoredStack): Explanation | undefine
   return advise`If the release has damaged data, run "${rollback}". That discards all writes to ${volumes} since the release started.`;
 }
 
-/** Returns the advice for a failed release that has a revision to roll back to, but is not rolled back automatically. */
-export function describeManualRollback(view: View, stack: StoredStack): Explanation {
+/**
+ * Returns the advice for a failed release that has a revision to roll back to, but is not rolled back automatically. The
+ * next step comes last, and discards no data.
+ */
+export function adviseManualRollback(
+  view: View,
+  stack: StoredStack,
+): [aboutData: Explanation[], nextStep: Explanation] {
   const { RollbackTo } = latestRecord(stack);
   const upgraded = RollbackTo === undefined ? [] : upgradedSince(view, stack, RollbackTo);
-  const advice =
+  const nextStep =
     upgraded.length > 0
       ? `Deploy a fix, because the older image of ${formatList(upgraded)} cannot open the upgraded data.`
-      : advise`Deploy a fix, or roll back anyway with "${rollbackOf(stack)}".`;
+      : advise`Deploy a fix, or roll back only the code with "${rollbackOf(stack)}".`;
   const withData = describeDataRollback(stack);
-  return withData === undefined ? advice : advise`${advice} ${withData}`;
+  return [withData === undefined ? [] : [withData], nextStep];
 }
 
 /** Warns, in the plan, of the services that would not be rolled back automatically if the release failed. */
@@ -274,7 +306,7 @@ export function noRollbackWarnings(
     if (desired === undefined || !startsTasks || !mayConvertData(desired, older.get(name))) return [];
     const hasNoTasks = desired.Spec.Mode?.Global === undefined && desiredReplicas(desired.Spec) === 0;
     if (hasNoTasks || preReleaseSnapshots.some(({ Service }) => Service === name)) return [];
-    const message = `${name}: once the new image has started, a failed release is not rolled back automatically, because the old image may not be able to read the data`;
+    const message = `${name}: if the new image changes its volumes and then fails, the release is not rolled back automatically, because the old image may not be able to read the data`;
     return warning('no-rollback', name, message);
   });
 }
@@ -285,21 +317,41 @@ export function noRollbackWarnings(
  * `taken`. One that no task has modified needs no restore.
  *
  * A new version can move an upload and update the database row that names it, and then crash. Restoring only its own
- * volume would leave that row without its file. If another service has data, the rollback therefore restores nothing, and
- * continues only if the volumes turn out to be unchanged.
+ * volume would leave that row without its file. If another service has data, the rollback therefore only compares
+ * those volumes.
  */
 function automaticDataRollback(view: View, { Spec, Deployment }: StoredStack): DataRollback | undefined {
   const { Checkpoints = [] } = Deployment;
-  const usable = Checkpoints.flatMap(({ Snapshot, ...rest }) =>
+  const modified = Checkpoints.flatMap(({ Snapshot, ...rest }) =>
     rest.IsModified && Snapshot.State === 'taken' ? { ...rest, Snapshot } : [],
   );
+  const alone = modified.filter((preRelease) => mayRestoreAlone(view, Spec.Name, preRelease));
+  // A leader of version 0.7 knows no other comparison than that with the snapshots to restore.
+  const usable = hasFeatureLevel(view, LEVEL_0_8) ? alone : modified;
   if (usable.length === 0) return undefined;
-  const hasNeighbors = usable.some((preRelease) => !mayRestoreAlone(view, Spec.Name, preRelease));
   return {
     Phase: 'requested',
-    ...(hasNeighbors && { OnlyCompares: true }),
+    ...(usable.length > alone.length && { OnlyCompares: true }),
     Services: usable.map(({ Service }) => Service),
     Remaining: usable.map(({ Snapshot }) => Snapshot),
+  };
+}
+
+/** Adds the comparisons that must come first. A service stops for its comparison, unless old replicas still serve. */
+function withComparisons(
+  view: View,
+  stack: StoredStack,
+  restore: DataRollback | undefined,
+  comparisons: ReadonlyMap<ServiceChange, readonly VolumeComparison[] | undefined>,
+): DataRollback | undefined {
+  if (comparisons.size === 0) return restore;
+  const stopping = [...comparisons.keys()].filter(({ live }) => live !== undefined && !hasOldTask(view, live));
+  return {
+    Phase: 'checking',
+    EarlierNotes: latestRecord(stack).Notes?.length ?? 0,
+    Compared: [...comparisons.values()].flatMap((planned) => planned ?? []),
+    Services: [...(restore?.Services ?? []), ...stopping.map(({ name }) => name)],
+    Remaining: restore?.Remaining ?? [],
   };
 }
 

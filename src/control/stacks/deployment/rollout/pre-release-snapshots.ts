@@ -99,9 +99,10 @@ export function planPreReleaseSnapshots(
 }
 
 function describeAutomaticRollback(view: View, { Spec }: Service, preRelease: PreReleaseSnapshot): string {
-  const rollback = `If ${Spec.Name} fails before it is ready, it is rolled back automatically`;
-  if (mayRestoreAlone(view, stackOfSpec(Spec) ?? '', preRelease)) return `${rollback}, together with its data.`;
-  return `${rollback}, unless it has changed ${describeVolumes(volumesOfSnapshot(preRelease.Snapshot))}. The deployment then stops, because other services have data too.`;
+  const volumes = describeVolumes(volumesOfSnapshot(preRelease.Snapshot));
+  const rollback = `If ${Spec.Name} fails, it is rolled back automatically, unless it has changed ${volumes}.`;
+  const returnsData = mayRestoreAlone(view, stackOfSpec(Spec) ?? '', preRelease);
+  return returnsData ? `${rollback} If it has never been ready, that data returns too.` : rollback;
 }
 
 /** Reports whether no other data of the stack can refer to what a release has written since a snapshot. */
@@ -202,11 +203,17 @@ export function observePreReleaseSnapshots(view: View, stack: StoredStack): Stor
 function observe(view: View, preRelease: PreReleaseSnapshot): PreReleaseSnapshot {
   if (preRelease.Snapshot.State === 'unusable') return preRelease;
   const violation = findViolation(view, preRelease);
-  if (violation !== undefined) return { ...preRelease, Snapshot: unusable(preRelease.Snapshot, violation) };
+  if (violation !== undefined) return withoutRestore(preRelease, violation);
   const tasks = [...view.tasksOfService(preRelease.ServiceID)];
   const isModified = tasks.some((task) => isOfRelease(task, preRelease) && mayHaveStarted(task));
   const Watched = activeTasks(view, preRelease).map(({ ID }) => ID);
   return { ...preRelease, Watched: Watched.sort(), ...(isModified && { IsModified: true }) };
+}
+
+function withoutRestore(preRelease: PreReleaseSnapshot, reason: string): PreReleaseSnapshot {
+  const { Snapshot } = preRelease;
+  const taken = Snapshot.State === 'taken' && { TakenIDs: Snapshot.IDs };
+  return { ...preRelease, ...taken, Snapshot: unusable(Snapshot, reason) };
 }
 
 function findViolation(view: View, preRelease: PreReleaseSnapshot): string | undefined {
@@ -252,7 +259,7 @@ export function withoutSnapshotsOfWorkers(view: View, stack: StoredStack, now: I
     };
     if (![...view.tasksOfService(service.ID)].some(mayHaveWorked)) return preRelease;
     const reason = 'its new version has kept running, and may have done work without listening on a port';
-    return { ...preRelease, Snapshot: unusable(preRelease.Snapshot, reason) };
+    return withoutRestore(preRelease, reason);
   };
   return withDeployment(stack, { Checkpoints: Checkpoints.map(review) });
 }

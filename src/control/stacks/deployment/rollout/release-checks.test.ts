@@ -4,7 +4,7 @@
 import { describe, expect, test } from 'vitest';
 import { routed } from '../../../../../test/support/control/route-world.ts';
 import { SiteWorld } from '../../../../../test/support/control/site-world.ts';
-import { job, placeholder, service } from '../../../../../test/support/control/stack-world.ts';
+import { job, Labels, placeholder, service } from '../../../../../test/support/control/stack-world.ts';
 import type { ServiceSpec } from '../../../../model/index.ts';
 import { releaseCheckOf } from '../../../replicas/tasks/index.ts';
 
@@ -12,6 +12,11 @@ const publishing = (PublishedPort: number, TargetPort: number) => ({
   EndpointSpec: { Ports: [{ PublishedPort, TargetPort }] },
 });
 const STOP_FIRST = { UpdateConfig: { Order: 'stop-first' } } as const;
+/** Each new image changes this volume, so a failed release stays in place. */
+const WITH_DATA = {
+  ...STOP_FIRST,
+  container: { Mounts: [{ Type: 'volume', Source: 'shop_data', Target: '/data', VolumeOptions: { Labels } }] },
+} as const;
 const web = (image: string, options: Parameters<typeof service>[2] = {}) => routed('web', image, ['a.test/'], options);
 
 /** Returns a cluster that runs these services. The image `bad:1` responds with status 500, and `db:1` is a server. */
@@ -62,8 +67,8 @@ test('a plan names the entry points that get no request', () => {
 });
 
 describe.each([
-  ['a route', (key: string, image: string) => routed(key, image, ['a.test/'], STOP_FIRST)],
-  ['a published port', (key: string, image: string) => service(key, image, { ...STOP_FIRST, ...publishing(8000, 80) })],
+  ['a route', (key: string, image: string) => routed(key, image, ['a.test/'], WITH_DATA)],
+  ['a published port', (key: string, image: string) => service(key, image, { ...WITH_DATA, ...publishing(8000, 80) })],
 ])('the baseline of %s', (_name, site) => {
   test('passes to a renamed service', () => {
     const world = running(site('web', 'web:1'));
@@ -117,7 +122,7 @@ test('a task that is held back gets the traffic once a repetition accepts its st
   const world = running(web('web:1'));
   world.agents.setBehavior('api:1', { respond: () => 404 });
   world.start([web('api:1')]);
-  world.work(40);
+  world.work(20);
   expect(world.get('a.test/')).toBe('web web:1');
   expect(world.deploy([web('api:1')], { AcceptedStatus: 404 }).State).toBe('succeeded');
   expect(world.get('a.test/')).toBe('web api:1');
@@ -176,7 +181,7 @@ test('a new task gets traffic in spite of its errors once the old task has stopp
   world.agents.exit(old, 1);
   world.work(3);
   expect(world.get('a.test/')).toBe('web bad:1');
-  expect(world.finish().State).toBe('failed');
+  expect(world.finish().State).toBe('rolled-back');
 });
 
 test('a task that fails its check does not become ready when its service changes again', () => {
@@ -195,7 +200,7 @@ test('the routes are judged after all services are updated', () => {
   ];
   const world = running(...stack(1));
   world.agents.setBehavior('web:2', { respond: () => (world.images.db === 'db:2' ? 500 : 200) });
-  expect(world.deploy(stack(2))).toMatchObject({ State: 'failed', Failure: { Service: 'shop_web' } });
+  expect(world.deploy(stack(2))).toMatchObject({ State: 'rolled-back', Failure: { Service: 'shop_web' } });
 });
 
 test('a stranger cannot fail a release through a page that works for others', () => {
@@ -239,7 +244,7 @@ describe('on a quiet site, a release that breaks its other pages', () => {
   }
 
   test('is watched until there are enough errors to fail it', () => {
-    expect(release(3).State).toBe('failed');
+    expect(release(3).State).toBe('rolled-back');
   });
 
   test('names the errors if they stay too few', () => {
@@ -262,20 +267,20 @@ test('a server that listens only on its hostname causes a warning, and fails a r
   const later = running(...stack(1));
   later.start(stack(2), { TimeoutSeconds: 60 });
   later.listensOnHostname = true;
-  expect(later.finish()).toMatchObject({ State: 'failed', Failure: { Message: advice } });
+  expect(later.finish()).toMatchObject({ State: 'rolled-back', Failure: { Message: advice } });
 });
 
 describe('an unchanged site in front of a changed service', () => {
   /** The site responds with status 500 at `path` unless its application server has one of the images `db:1` and `db:2`. */
   function site(path: string): SiteWorld {
-    const world = running(web('web:1'), service('app', 'db:1'));
+    const world = running(web('web:1'), service('app', 'db:1', WITH_DATA));
     const works = () => ['db:1', 'db:2'].includes(world.images.app ?? '');
     world.agents.setBehavior('web:1', { respond: (requested) => (requested !== path || works() ? 200 : 500) });
     world.visits = path === '/' ? [] : [path, path];
     world.work(2);
     return world;
   }
-  const release = (image: string) => [web('web:1'), service('app', image)];
+  const release = (image: string) => [web('web:1'), service('app', image, WITH_DATA)];
 
   test('is named in the plan, and passes a good release', () => {
     const world = site('/');
@@ -290,7 +295,7 @@ describe('an unchanged site in front of a changed service', () => {
     expect(world.deploy(release('typo:1'))).toMatchObject({
       State: 'failed',
       Failure: { Service: 'shop_web' },
-      Notes: [expect.stringContaining('look for the cause in shop_app')],
+      Notes: expect.arrayContaining([expect.stringContaining('look for the cause in shop_app')]),
     });
     expect(world.deploy(release('typo:1')).State).toBe('failed');
     expect(world.deploy(release('typo:2')).State).toBe('failed');
@@ -298,7 +303,7 @@ describe('an unchanged site in front of a changed service', () => {
   });
 
   test('fails a release that removes what it needs', () => {
-    expect(site('/').deploy([web('web:1')])).toMatchObject({ State: 'failed', Failure: { Service: 'shop_web' } });
+    expect(site('/').deploy([web('web:1')])).toMatchObject({ State: 'rolled-back', Failure: { Service: 'shop_web' } });
   });
 
   test('fails a rollback that removes what it needs', () => {
@@ -311,7 +316,8 @@ describe('an unchanged site in front of a changed service', () => {
   test.each(['rollback', 'fix'])('passes a %s that removes what has broken it', (repair) => {
     const world = running(web('web:1'));
     world.agents.setBehavior('web:1', { respond: () => ('app' in world.images ? 500 : 200) });
-    expect(world.deploy(release('db:1')).State).toBe('failed');
+    world.start(release('db:1'));
+    world.work(4);
     expect((repair === 'fix' ? world.deploy([web('web:1')]) : world.rollBack()).State).toBe('succeeded');
   });
 
@@ -333,17 +339,19 @@ test('a job fails at the timeout, and gets no monitor period on top of it', () =
 
 describe('a release that has replaced the old task, and responds with errors', () => {
   function failing(spec: ServiceSpec = {}) {
-    const world = running(web('web:1', STOP_FIRST));
-    world.start([web('bad:1', { ...STOP_FIRST, ...spec })]);
-    world.work(15);
+    const world = running(web('web:1', WITH_DATA));
+    world.start([web('bad:1', { ...WITH_DATA, ...spec })]);
+    world.work(7);
     return world;
   }
 
   test('shows them while it waits, and fails after a change of the leader', () => {
     const world = failing();
-    expect(world.stack.Deployment.Services).toMatchObject([{ Message: expect.stringContaining('HTTP status 500') }]);
+    expect(world.stack.Deployment.Verdict).toMatchObject({
+      Regressions: [{ Message: expect.stringContaining('HTTP status 500') }],
+    });
     world.changeLeader();
-    world.work(30);
+    world.finish();
     expect(world.record).toMatchObject({
       State: 'failed',
       Failure: { Message: expect.stringContaining('ruche.update.deadline'), TaskID: expect.any(String) },
@@ -366,7 +374,7 @@ describe('a release that has replaced the old task, and responds with errors', (
   });
 
   test('can be replaced with a fix without a wait', () => {
-    expect(failing().deploy([web('web:2', STOP_FIRST)]).State).toBe('succeeded');
+    expect(failing().deploy([web('web:2', WITH_DATA)]).State).toBe('succeeded');
   });
 
   test('can be rolled back without a wait', () => {
@@ -376,10 +384,10 @@ describe('a release that has replaced the old task, and responds with errors', (
   test.each(['has failed', 'is still failing'])('is never the revision to roll back to if it %s', (state) => {
     const world = failing();
     if (state === 'has failed') world.finish();
-    expect(world.deploy([web('bad:1', STOP_FIRST)])).toMatchObject({
+    expect(world.deploy([web('bad:1', WITH_DATA)])).toMatchObject({
       Number: 3,
       RollbackTo: 1,
-      Notes: [expect.stringContaining('"ruche rollback shop 1"')],
+      Notes: expect.arrayContaining([expect.stringContaining('"ruche rollback shop 1"')]),
     });
   });
 
@@ -393,21 +401,21 @@ describe('a release that has replaced the old task, and responds with errors', (
     expect(world.deploy(others, { Partial: true }).State).toBe('succeeded');
     for (const [round, image] of ['bad:1', 'bad:1', 'bad:2', 'bad:2'].entries()) {
       expect(setUp(round).State).toBe('succeeded');
-      expect(world.deploy([web(image, STOP_FIRST), ...others]).State).not.toBe('succeeded');
-      expect(world.deploy([web(image, STOP_FIRST), ...others]).State).not.toBe('succeeded');
+      expect(world.deploy([web(image, WITH_DATA), ...others]).State).not.toBe('succeeded');
+      expect(world.deploy([web(image, WITH_DATA), ...others]).State).not.toBe('succeeded');
     }
-    const { Number: fix, State } = world.deploy([web('web:2', STOP_FIRST), ...others]);
+    const { Number: fix, State } = world.deploy([web('web:2', WITH_DATA), ...others]);
     expect(State).toBe('succeeded');
-    expect(world.deploy([web('web:2', STOP_FIRST), ...others]).Number).toBe(fix);
+    expect(world.deploy([web('web:2', WITH_DATA), ...others]).Number).toBe(fix);
   });
 
   test('fails again if it is repeated, unless the comparison is turned off', () => {
     const world = failing();
     world.finish();
-    expect(world.deploy([web('bad:1', STOP_FIRST)]).State).toBe('failed');
-    expect(world.deploy([web('bad:1', { ...STOP_FIRST, Labels: { team: 'a' } })]).State).toBe('failed');
-    const Labels = { 'ruche.update.compare': 'false' };
-    expect(world.deploy([web('bad:1', { ...STOP_FIRST, Labels })]).State).toBe('succeeded');
+    expect(world.deploy([web('bad:1', WITH_DATA)]).State).toBe('failed');
+    expect(world.deploy([web('bad:1', { ...WITH_DATA, Labels: { team: 'a' } })]).State).toBe('failed');
+    const off = { 'ruche.update.compare': 'false' };
+    expect(world.deploy([web('bad:1', { ...WITH_DATA, Labels: off })]).State).toBe('succeeded');
   });
 });
 
@@ -503,8 +511,8 @@ test.each([
 
 test('the repetition of a failed deployment fails if another service has no working replica', () => {
   const worker = service('worker', 'worker:1');
-  const world = running(web('web:1', STOP_FIRST), worker);
-  const release = [web('bad:1', STOP_FIRST), worker];
+  const world = running(web('web:1', WITH_DATA), worker);
+  const release = [web('bad:1', WITH_DATA), worker];
   expect(world.deploy(release).State).toBe('failed');
   world.agents.setBehavior('bad:1', {});
   world.agents.setBehavior('worker:1', { missing: true });
@@ -528,7 +536,7 @@ test.each([
   for (const image of ['local:1', 'local:2']) world.agents.setBehavior(image, { ports: [33060] });
   for (const image of ['local:1', 'local:2'])
     expect(world.deploy([database(image)])).toMatchObject({
-      State: 'failed',
+      State: 'rolled-back',
       Failure: { Service: 'shop_db', Message: expect.stringContaining(`no longer listens on port ${port}`) },
     });
   expect(world.deploy([database('db:2')]).State).toBe('succeeded');

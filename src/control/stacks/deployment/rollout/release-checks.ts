@@ -9,24 +9,21 @@ import {
   type Explanation,
   equalCanonical,
   type ReleaseCheck,
+  type ReleaseVerdict,
+  regressionsOf,
   type Service,
   type ServiceProgress,
   type ServiceSpec,
   type StoredStack,
 } from '../../../../model/index.ts';
 import type { Transaction, View } from '../../../../store/index.ts';
-import { isLive, isOutdated } from '../../../replicas/tasks/index.ts';
 import { putIfUnchanged } from '../../../runtime/writes.ts';
 import { readinessCheckOf } from '../comparison/baseline.ts';
-import { latestRecord } from '../revisions/lookup.ts';
+import { contentOf, latestRecord } from '../revisions/lookup.ts';
+import { hasOldTask } from '../revisions/readiness.ts';
 import { reloadedSince } from '../revisions/upgraded-data.ts';
-import {
-  describeManualRollback,
-  describeUpgraded,
-  failDeployment,
-  stopDeployment,
-  withNote,
-} from './fail-deployment.ts';
+import { writtenVolumes } from '../revisions/volume-handover.ts';
+import { describeUpgraded, failDeployment, leaveInPlace, stopDeployment, withNote } from './fail-deployment.ts';
 import { withActiveProgress, withDeployment, withState } from './progress.ts';
 
 /** Returns a service with another check for its new tasks, or without one. */
@@ -69,12 +66,6 @@ function remainingCheck(view: View, service: Service, check: ReleaseCheck, { Bas
   return AcceptedStatus === undefined ? check : { ...check, AcceptedStatus };
 }
 
-export function hasOldTask(view: View, service: Service): boolean {
-  for (const task of view.tasksOfService(service.ID))
-    if (isLive(task) && task.Status.State === 'running' && isOutdated(view, service, task)) return true;
-  return false;
-}
-
 /**
  * Requests the verdict on a release whose services are all updated, and acts on it. `releaseVerdictJob` provides it.
  *
@@ -85,12 +76,13 @@ export function applyVerdict(
   stack: StoredStack,
   now: Instant,
 ): { readonly next: StoredStack; readonly hasPassed: boolean } {
-  const { Verdict = { State: 'pending', StartedAt: now, Regressions: [] }, Services } = stack.Deployment;
+  const { Services } = stack.Deployment;
+  const Verdict = finalVerdict(stack, now);
   if (Verdict.State === 'passed') {
     const notes = Verdict.Warnings.map((warning) => `Warning: ${warning}.`);
     return { next: notes.reduce(withNote, stack), hasPassed: true };
   }
-  const regressions = Verdict.State === 'failed' ? [Verdict.Regression] : Verdict.Regressions;
+  const regressions = regressionsOf(Verdict);
   const entries = Services.map((entry) => {
     const regression = regressions.find(({ Service: name }) => name === entry.Name);
     if (regression === undefined) return entry;
@@ -101,33 +93,54 @@ export function applyVerdict(
 
   const { Service: name, Message, TaskID } = Verdict.Regression;
   const failure = { Service: name, Message, ...(TaskID && { TaskID }) };
-  // An operation brings no new version that could have migrated the data, so it can be rolled back.
-  if (stack.Operation !== undefined) return { next: failDeployment(view, explained, failure, now), hasPassed: false };
-  return { next: stopDeployment(explained, failure, explainNextSteps(view, stack, name)), hasPassed: false };
+  const { Origin, RollbackTo } = latestRecord(stack);
+  if (Origin === 'rollback' && stack.Operation === undefined)
+    return { next: stopDeployment(explained, failure, explainFailedRollback(stack)), hasPassed: false };
+  const upgraded = RollbackTo === undefined || stack.Operation ? [] : reloadedSince(view, stack, RollbackTo);
+  if (upgraded.length > 0)
+    return { next: stopDeployment(explained, failure, describeUpgraded(upgraded)), hasPassed: false };
+  const noted = nameSuspects(stack, name).reduce(withNote, explained);
+  if (hasSwitchedVolumes(view, stack)) {
+    const reason =
+      'The stack was not rolled back, because the release runs on other volumes, which may have new writes.';
+    return { next: leaveInPlace(view, noted, failure, reason), hasPassed: false };
+  }
+  return { next: failDeployment(view, noted, failure, now), hasPassed: false };
 }
 
-function explainNextSteps(view: View, stack: StoredStack, failing: string): Explanation {
-  const { Origin, RollbackTo, CopyOf } = latestRecord(stack);
-  if (Origin !== 'rollback') {
-    const upgraded = RollbackTo === undefined ? [] : reloadedSince(view, stack, RollbackTo);
-    if (upgraded.length > 0) return describeUpgraded(upgraded);
-    const reason = explainNoRollback(stack.Deployment.Services, failing);
-    return RollbackTo === undefined ? reason : advise`${reason} ${describeManualRollback(view, stack)}`;
-  }
+/** The final verdict takes over the early findings, so that their time counts. */
+function finalVerdict({ Deployment: { Verdict } }: StoredStack, now: Instant): ReleaseVerdict {
+  if (Verdict === undefined) return { State: 'pending', StartedAt: now, Regressions: [] };
+  if (Verdict.State !== 'pending' || !Verdict.IsEarly) return Verdict;
+  return { State: 'pending', StartedAt: now, Regressions: Verdict.Regressions };
+}
+
+/**
+ * Reports whether a release has replaced a volume with another one. A rollback would hide what visitors have written
+ * there. The errors may also be expected, as when a database on a new volume waits for its dump.
+ */
+function hasSwitchedVolumes(view: View, stack: StoredStack): boolean {
+  const { Number: number, RollbackTo } = latestRecord(stack);
+  if (stack.Operation !== undefined || RollbackTo === undefined) return false;
+  const volumesOf = (revision: number) =>
+    new Set(contentOf(view, stack, revision).Services.flatMap(({ Spec }) => [...writtenVolumes(Spec)]));
+  const [before, after] = [volumesOf(RollbackTo), volumesOf(number)];
+  return !before.isSubsetOf(after) && !after.isSubsetOf(before);
+}
+
+function explainFailedRollback(stack: StoredStack): Explanation {
   const { Current, Spec } = stack;
   // After a failed release, the last good revision is the one that this rollback has just restored.
   const advice =
-    Current === undefined || Current === CopyOf
+    Current === undefined || Current === latestRecord(stack).CopyOf
       ? 'Deploy a fix.'
       : advise`Deploy a fix, or return to revision ${Current} with "${{ Kind: 'roll-back-stack', Stack: Spec.Name, Revision: Current }}".`;
   return advise`A manual rollback is not undone, so the services stay as they are. The older release may be unable to read data that the newer one has changed. ${advice}`;
 }
 
-/** Says why a release stays in place. If the failing service is unchanged, this also names the likely culprits. */
-function explainNoRollback(services: readonly ServiceProgress[], failing: string): string {
-  const changed = services.filter(({ Action }) => Action !== 'none').map(({ Name }) => Name);
-  const reason =
-    'The stack was not rolled back, because the release has served requests, and may have changed its data.';
-  if (changed.length === 0 || changed.includes(failing)) return reason;
-  return `${failing} is unchanged, so look for the cause in ${formatList(changed)}. ${reason}`;
+/** Returns a note that names the likely culprits, if the failing service is unchanged. */
+function nameSuspects({ Deployment, Operation }: StoredStack, failing: string): string[] {
+  const changed = Deployment.Services.filter(({ Action }) => Action !== 'none').map(({ Name }) => Name);
+  if (Operation !== undefined || changed.length === 0 || changed.includes(failing)) return [];
+  return [`${failing} is unchanged, so look for the cause in ${formatList(changed)}.`];
 }

@@ -42,17 +42,6 @@ export function monitorRemaining(view: View, stack: StoredStack, now: Instant): 
   );
 }
 
-/**
- * Reports whether the verdict must wait until the deployment has removed its services. That is so for a rollback and for
- * the fix of a failed release, because one of those services may be what breaks the site.
- */
-export function removesBeforeVerdict(stack: StoredStack): boolean {
-  const { Services, MonitorUntil } = stack.Deployment;
-  const previous = stack.History.at(-2)?.State;
-  const isRepair = latestRecord(stack).Origin === 'rollback' || previous === 'failed' || previous === 'rollback-failed';
-  return isRepair && MonitorUntil === undefined && Services.some(({ Action }) => Action === 'remove');
-}
-
 /** Returns how long the checks in a spec take to report a failure. */
 function detectionMs({ TaskTemplate }: ServiceSpec): number {
   const container = TaskTemplate?.ContainerSpec;

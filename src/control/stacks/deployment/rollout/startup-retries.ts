@@ -7,8 +7,10 @@
 
 import type { Instant } from '../../../../base/index.ts';
 import { hasComposeStartup, hasRequiredData, isJob, type ServiceProgress } from '../../../../model/index.ts';
-import { hasCheck, RETRY_PERIOD_MS } from '../../../replicas/state/index.ts';
+import { crashesAmong, hasCheck, RETRY_PERIOD_MS } from '../../../replicas/state/index.ts';
 import { isKnownReady, isLive } from '../../../replicas/tasks/index.ts';
+import { hasWorkingEntryPoint } from '../comparison/baseline.ts';
+import { servingTasks } from '../comparison/examine.ts';
 import { meetsCondition } from '../revisions/readiness.ts';
 import type { RolloutState } from './rollout-state.ts';
 
@@ -18,7 +20,7 @@ import type { RolloutState } from './rollout-state.ts';
  */
 export function retryDeadline(
   state: RolloutState,
-  { Name, StartedAt, RetriesUntil }: ServiceProgress,
+  { Name, StartedAt, RetriesUntil, Baseline }: ServiceProgress,
 ): Instant | undefined {
   const { now } = state;
   // A retry period can begin only in the step of the deployment that starts the service.
@@ -29,7 +31,10 @@ export function retryDeadline(
   // Without declared dependencies, assume the services with data. Many files omit `depends_on`, and rely on restarts
   // until the database is up.
   const dependencies = declared.length > 0 ? declared : servicesWithData(state).filter((other) => other !== Name);
-  if (dependencies.every((other) => isKnownToBeUp(state, other))) return RetriesUntil === undefined ? undefined : now;
+  const live = state.live.get(Name);
+  const isDown = live !== undefined && hasWorkingEntryPoint(Baseline) && servingTasks(state.view, live).length === 0;
+  const isAwaited = (other: string) => !isKnownToBeUp(state, other) && (!isDown || isStillStarting(state, other));
+  if (!dependencies.some(isAwaited)) return RetriesUntil === undefined ? undefined : now;
   if (RetriesUntil === undefined) return now + RETRY_PERIOD_MS;
   // Extend the period only when half of it has passed, because each extension is a write. Declared dependencies have no
   // cycles, so two services cannot extend each other's period forever.
@@ -59,6 +64,18 @@ function isKnownToBeUp(state: RolloutState, name: string): boolean {
   const { view } = state;
   const tasks = [...view.tasksOfService(live.ID)].filter(isLive);
   return tasks.length === 0 || tasks.some((task) => isKnownReady(view, task) && task.Internal.AppliedAt < StartedAt);
+}
+
+/**
+ * Visitors wait while their service has no task, so a dependency then gets no benefit of the doubt. An updated one is
+ * ready only when it listens as before, and one that crashes too is not about to help. Nothing is known about a new one.
+ */
+function isStillStarting({ view, entries, live, readiness }: RolloutState, name: string): boolean {
+  const { Action, StartedAt } = entries.get(name) ?? {};
+  const [service, progress] = [live.get(name), readiness.get(name)];
+  if (Action === 'create' || StartedAt === undefined || service === undefined || progress === undefined) return true;
+  const crashes = crashesAmong(view, service, [...view.tasksOfService(service.ID)], StartedAt);
+  return crashes.length === 0 && !meetsCondition(progress, 'healthy');
 }
 
 /**

@@ -275,10 +275,13 @@ describe('a failure', () => {
     expect(record).toMatchObject({ State: 'succeeded', Notes: [expect.stringContaining('shop_seed failed')] });
   });
 
-  test('does not return a database to an older image once the new one has run', () => {
+  test('does not return a database to an older image once the new one has changed its data', () => {
     const world = deployedShop();
     const record = world.deploy(shop({ db: 'db:2', migrate: 'job:bad' }));
-    expect(record).toMatchObject({ State: 'failed', Notes: [expect.stringContaining('ruche rollback shop 1')] });
+    expect(record).toMatchObject({
+      State: 'failed',
+      Notes: [expect.stringContaining('has changed volume'), expect.stringContaining('ruche rollback shop 1')],
+    });
     expect(world.images.db).toBe('db:2');
     // The next failure must not do what this one refused.
     expect([world.deploy(shop({ db: 'db:2', migrate: 'job:bad' })).State, world.images.db]).toEqual(['failed', 'db:2']);

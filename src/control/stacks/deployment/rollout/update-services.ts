@@ -22,7 +22,7 @@ import { letsRequestsWait } from '../../../replicas/tasks/index.ts';
 import type { WriteContext } from '../../../runtime/write-context.ts';
 import { serviceRemoval } from '../../../services/writes/index.ts';
 import { readinessCheckOf } from '../comparison/baseline.ts';
-import { needsVerdict } from '../comparison/verdict.ts';
+import { needsVerdict, removesBeforeVerdict } from '../comparison/verdict.ts';
 import { failDeployment, stopDeployment, withNote } from './fail-deployment.ts';
 import { closedGates, needsWrite, type Prerequisite, type Wait } from './gates.ts';
 import { isMonitoringRemoval, observeProgress, wasChangedByOthers } from './observe-services.ts';
@@ -37,7 +37,6 @@ import {
   withState,
 } from './progress.ts';
 import { applyVerdict, checkRelaxation, rollbackCheckOf } from './release-checks.ts';
-import { removesBeforeVerdict } from './removal-monitor.ts';
 import {
   desiredOf,
   isJobRunning,
@@ -97,6 +96,8 @@ export class RolloutStep {
     // A rollback restores as many services as it can before it gives up.
     const failed = this.#findFailure();
     if (failed !== undefined && state.kind === 'release') return this.#failAfterJobs(failed);
+    if (state.kind === 'release' && state.stack.Deployment.Verdict?.State === 'failed')
+      return applyVerdict(state.view, this.#updated(), state.now).next;
 
     for (const entry of this.#inState('rolling', 'done')) this.#relaxCheck(entry);
     for (const { Name, Action } of this.#inState('waiting')) if (Action !== 'remove') this.#advance(Name);

@@ -7,7 +7,7 @@ import { timeOfDay } from '../../../../runtime/write-context.ts';
 import { putIfUnchanged } from '../../../../runtime/writes.ts';
 import { canRollBack, type DeploymentPlan } from '../../index.ts';
 import { withLatestRecord } from '../../revisions/lookup.ts';
-import { describeManualRollback } from '../../rollout/fail-deployment.ts';
+import { adviseManualRollback } from '../../rollout/fail-deployment.ts';
 import { changedDatabases, databaseQueries } from './database-files.ts';
 
 const [HOME, OLD_PATH] = ['/var/lib/postgresql', '/var/lib/postgresql/data'];
@@ -180,8 +180,8 @@ test.each([
   const world = worldWith(from);
   world.release('MySQL 9.6', { image: 'mysql:9.6.1' });
   const stack = withLatestRecord(world.stack, { State: 'failed', RollbackTo: 1 });
-  const advice = JSON.stringify(describeManualRollback(world.view, stack));
-  expect([advice.includes('roll back anyway'), canRollBack(world.view, stack)]).toEqual([isAdvised, isAdvised]);
+  const advice = JSON.stringify(adviseManualRollback(world.view, stack));
+  expect([advice.includes('roll back only the code'), canRollBack(world.view, stack)]).toEqual([isAdvised, isAdvised]);
 });
 
 test('a mount that the volume of the image would hide is refused, also while the service is stopped', () => {
