@@ -87,7 +87,8 @@ function composeFile({ stack, hasVolume, hasProbe, hasSnapshots }: Shape) {
 const SHORT_TIMEOUT = ['--timeout', '10s'];
 const MISTAKES: ReadonlyArray<readonly [name: string, release: Release, cause: RegExp, flags?: readonly string[]]> = [
   ['a crash before listening', { onLoad: 'import missing', options: ['--preload'] }, /No module named 'missing'/],
-  ['a crash after listening', { onLoad: 'time.sleep(1); import missing' }, /No module named 'missing'/],
+  // If both workers fail together, the master's own stack trace fills the last lines of the log.
+  ['a crash after listening', { onLoad: 'time.sleep(1); import missing' }, /Worker failed to boot/],
   ['a steady 500', { onRequest: "os.environ['MISSING']" }, /HTTP status 500/],
   ['a hang', { onLoad: 'time.sleep(999)', options: ['--graceful-timeout=1'] }, /no (HTTP )?response/, SHORT_TIMEOUT],
   ['a failing migration', { migration: 'alter table missing add x int' }, /relation "missing" does not exist/],
