@@ -161,6 +161,7 @@ export const deploymentStatusSchema = named('DeploymentStatus', {
   Revision: revisionInfo,
   Services: list(serviceProgress, 'Only the newest revision has them. They stop changing when a rollback starts.'),
   Rollback: list(serviceProgress, 'The services that the automatic rollback restores or removes.'),
+  ComparesData: optional(flag('The automatic rollback continues only if the release has left its volumes unchanged.')),
   Suspended: flag('Whether the deadline is suspended.'),
   VolumeSteps: optional(
     Type.Object(

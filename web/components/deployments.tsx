@@ -72,6 +72,11 @@ function Progress({ name, status }: { name: string; status: DeploymentStatus }) 
           </Link>
         </Notice>
       ))}
+      {Services.filter(({ IsDown, HasErrors }) => IsDown || HasErrors).map(({ Name, HasErrors, Message }) => (
+        <Notice key={Name} tone={HasErrors ? 'bad' : 'warn'}>
+          Visitors of {Name} {HasErrors ? `get errors: ${Message}` : 'are not being served until a new task is ready.'}
+        </Notice>
+      ))}
       <Outcome status={status} />
       <ProgressTable entries={Services} isRollback={false} isOver={hasEnded || Revision.Failure !== undefined} />
       {Rollback.length > 0 && (

@@ -156,6 +156,8 @@ export interface Deployment {
   readonly MonitorUntil?: Instant;
   /** Set once all services are updated, if any of them has a baseline with entry points, or when a new task has errors. */
   readonly Verdict?: ReleaseVerdict;
+  /** The same for the automatic rollback, once it has restored all services. This needs the feature level of version 0.8. */
+  readonly RollbackVerdict?: ReleaseVerdict;
   /** Digests of the notes in its plan, which the next plan does not repeat. */
   readonly Notes?: readonly string[];
   /** The state in which the revision ends after the cleanup. */

@@ -43,7 +43,7 @@ def app(environ, respond):
         if environ['REQUEST_METHOD'] == 'POST':
             if uploads: open(f'{uploads}/{note}', 'w').close()
             cursor.execute('insert into notes values (%s)', [note])
-        cursor.execute('select * from notes' if environ['PATH_INFO'] == '/notes' else 'select 1 where false')
+        cursor.execute('select * from notes' if environ['PATH_INFO'] == '/notes' else 'select * from notes limit 0')
         notes = [row[0] for row in cursor if not uploads or os.path.exists(f'{uploads}/{row[0]}')]
     connection.close()
     respond('200 OK', [])
@@ -191,7 +191,7 @@ describe('bad releases', requirements, () => {
           expect([good.status, good.failed], good.output).toEqual([0, []]);
           const next = await deploy(shape, {});
           // A busy machine makes a step last long enough to be reported.
-          const isSlowStep = (line: string) => /^\[.* (0\/1|waiting|Visitors of|Its last)/.test(line);
+          const isSlowStep = (line: string) => /^\[.* (0\/1|waiting|Visitors of|Its last|To roll back)/.test(line);
           const lines = next.output
             .trimEnd()
             .split('\n')
@@ -212,6 +212,18 @@ describe('bad releases', requirements, () => {
       ]);
       expect(await cluster.ruche('rollback changed 1 --yes')).toMatchObject({ status: 0 });
       expect(await lostWrites(shape, visits)).toEqual([]);
+    });
+  });
+
+  test('do not claim that the site is back if their migration has broken the older code', async () => {
+    const shape = { stack: 'migrated', hasVolume: false, hasProbe: false };
+    await withStack(shape, async () => {
+      const broken = { onLoad: 'import missing', migration: 'drop table notes' };
+      const { status, output, lastLine } = await deploy(shape, broken);
+      expect(output).toMatch(/The rollback failed: migrated_web: .*HTTP status 500/);
+      expect([status, lastLine]).toEqual([1, expect.stringMatching(/^The code of revision 1 runs.* Deploy a fix\.$/)]);
+      const fix = await deploy(shape, {});
+      expect(fix.status, fix.output).toBe(0);
     });
   });
 

@@ -129,7 +129,8 @@ export function describeRevisionChanges(
 export function describeSteps(view: View, stack: StoredStack, record: RevisionRecord): DeploymentStatus {
   const deployment = record === latestRecord(stack) ? stack.Deployment : undefined;
   const advice = deployment?.Phase === 'rollout' ? adviseMembers(view, stack) : undefined;
-  const { VolumeSteps: steps, VolumeRemoval: removal } = deployment ?? {};
+  const { VolumeSteps: steps, VolumeRemoval: removal, Data: data } = deployment ?? {};
+  const comparesData = deployment?.Phase === 'rollout' && data?.Compared !== undefined && data.Phase !== 'done';
   return {
     Index: stack.Internal.Revision,
     Revision: describeRecord(view, stack, record),
@@ -137,6 +138,7 @@ export function describeSteps(view: View, stack: StoredStack, record: RevisionRe
       withVisitors(view, describeProgress(view, entry), deployment),
     ),
     Rollback: (deployment?.Rollback ?? []).map((entry) => describeProgress(view, entry)),
+    ...(comparesData && { ComparesData: true }),
     Suspended: deployment?.Phase === 'rollout' && deployment.ProgressAt === undefined,
     ...(steps && { VolumeSteps: { Started: [...steps.Started], Remaining: steps.Remaining.length } }),
     ...(removal?.State === 'done' && { VolumeProblems: [...removal.Problems] }),
@@ -223,10 +225,11 @@ type ServiceStatus = DeploymentStatus['Services'][number];
 
 /** Adds what visitors get. A service whose tasks are ready is not done from the user's point of view while it responds with errors. */
 function withVisitors(view: View, entry: ServiceStatus, deployment: Deployment | undefined): ServiceStatus {
-  if (deployment === undefined || entry.State === 'waiting' || entry.State === 'failed') return entry;
-  const { Phase, Rollback, Verdict, Services } = deployment;
+  if (deployment?.Phase !== 'rollout') return entry;
+  const { Rollback, Verdict, RollbackVerdict, Services } = deployment;
+  if (Rollback !== undefined) return withErrorsAfterRollback(entry, RollbackVerdict);
   const [live] = view.byName('service', entry.Name);
-  if (live === undefined || Phase !== 'rollout' || Rollback !== undefined) return entry;
+  if (live === undefined || entry.State === 'waiting' || entry.State === 'failed') return entry;
   const serving = servingTasks(view, live);
   const hadVisitors = hasWorkingEntryPoint(Services.find(({ Name }) => Name === entry.Name)?.Baseline);
   const isDown = hadVisitors && entry.State === 'rolling' && entry.Desired > 0 && serving.length === 0;
@@ -238,6 +241,14 @@ function withVisitors(view: View, entry: ServiceStatus, deployment: Deployment |
   const { Message, TaskID } = regression;
   const getsTraffic = entry.State === 'done' || serving.some(({ ID }) => ID === TaskID);
   return { ...rest, State: 'rolling', Message, ...(TaskID && { TaskID }), ...(getsTraffic && { HasErrors: true }) };
+}
+
+/** The release's entries carry these errors, because those of the rollback leave out the unchanged services. */
+function withErrorsAfterRollback(entry: ServiceStatus, verdict: Deployment['RollbackVerdict']): ServiceStatus {
+  const regression = regressionsOf(verdict).find(({ Service }) => Service === entry.Name);
+  if (regression === undefined) return entry;
+  const { Message, TaskID } = regression;
+  return { ...entry, Message, ...(TaskID && { TaskID }), HasErrors: true };
 }
 
 function describeProgress(view: View, entry: ServiceProgress): ServiceStatus {

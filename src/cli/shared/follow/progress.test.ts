@@ -164,6 +164,39 @@ test.each([
   expect(writes.join('').includes('Visitors of web are not being served: connection refused')).toBe(isAnnounced);
 });
 
+test('a long gap is announced again before requests fail, with its current cause and the way out', async () => {
+  const { writes, display } = open();
+  display.update(status([entry('web', { IsDown: true, Message: 'waiting for the old task to stop' })]));
+  await vi.advanceTimersByTimeAsync(5_000);
+  display.update(status([entry('web', { IsDown: true, Message: 'connection refused', TaskID: 't' })]));
+  await vi.advanceTimersByTimeAsync(16_000);
+  display.close();
+  expect(writes.slice(-3)).toEqual([
+    '[0:20] Visitors of web are still not being served: connection refused\n',
+    '[0:20]   Its last log line:  KeyError\n',
+    '[0:20]   To roll back now:   ruche stack cancel shop\n',
+  ]);
+});
+
+test('errors that outlast a rollback are announced again, without advice to roll back', async () => {
+  const { writes, display } = open();
+  const failing = [entry('web', { HasErrors: true, Message: 'HTTP status 500' })];
+  display.update(status(failing));
+  display.update(status([entry('web')], [entry('web')]));
+  display.update(status(failing, [entry('web')]));
+  await vi.advanceTimersByTimeAsync(0);
+  display.close();
+  expect(writes.filter((line) => line.includes('get errors'))).toHaveLength(2);
+  expect(writes.at(-1)).toContain('get errors');
+});
+
+test('a rollback that depends on a comparison of the volumes says so', () => {
+  const { writes, display } = open();
+  display.update({ ...status([entry('web')], [entry('web')]), ComparesData: true });
+  display.close();
+  expect(writes.join('')).toContain('because web failed. The release stays if it has changed its volumes.');
+});
+
 test('a log leaves out unchanged services, and the states that pass within moments', () => {
   const { writes, display } = open();
   const db = entry('db', { Action: 'none', State: 'done', Ready: 2 });

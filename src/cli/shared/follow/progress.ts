@@ -84,7 +84,8 @@ export function progressDisplay(
         renderer = open();
         const target = Revision.RollbackTo === undefined ? '' : ` to revision ${Revision.RollbackTo}`;
         const cause = Revision.Failure?.Service === undefined ? '' : `, because ${Revision.Failure.Service} failed`;
-        screen.write(terminalText(`\n${paint('yellow', printable(`Rolling back${target}${cause}.`))}\n`));
+        const condition = status.ComparesData ? ' The release stays if it has changed its volumes.' : '';
+        screen.write(terminalText(`\n${paint('yellow', printable(`Rolling back${target}${cause}.${condition}`))}\n`));
       }
       if (hasRollback)
         renderer.show(

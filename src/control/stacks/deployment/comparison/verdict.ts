@@ -8,7 +8,10 @@
 import { type Instant, messageOf } from '../../../../base/index.ts';
 import {
   configuredDeadlineMs,
+  type Deployment,
   equalCanonical,
+  hasFeatureLevel,
+  LEVEL_0_8,
   type Regression,
   type ReleaseBaseline,
   type ReleaseVerdict,
@@ -54,11 +57,29 @@ export interface ComparedService extends Subject {
   readonly baseline: ReleaseBaseline;
 }
 
-/** Reports whether a deployment has entry points or databases that must be compared before it can succeed. */
-export function needsVerdict({ Deployment }: StoredStack): boolean {
-  return Deployment.Services.some(
+/**
+ * Reports whether a deployment has entry points or databases that must be compared before it can succeed.
+ *
+ * An automatic rollback is compared too, because a migration of the failed release can have broken the older code.
+ * One that skips the leftovers of an earlier failure ends as failed in any case.
+ */
+export function needsVerdict(view: View, { Deployment, Operation }: StoredStack): boolean {
+  const { Services, Rollback, Leftovers } = Deployment;
+  const comparesRollback = Operation === undefined && Leftovers === undefined && hasFeatureLevel(view, LEVEL_0_8);
+  if (Rollback !== undefined && !comparesRollback) return false;
+  return Services.some(
     ({ Baseline }) => Baseline?.DatabasePort !== undefined || (Baseline?.EntryPoints.length ?? 0) > 0,
   );
+}
+
+/** Returns the verdict on the release, or on its automatic rollback once that has begun. */
+export function activeVerdict({ Rollback, Verdict, RollbackVerdict }: Deployment): ReleaseVerdict | undefined {
+  return Rollback === undefined ? Verdict : RollbackVerdict;
+}
+
+export function withActiveVerdict(stack: StoredStack, verdict: ReleaseVerdict): StoredStack {
+  const field = stack.Deployment.Rollback === undefined ? { Verdict: verdict } : { RollbackVerdict: verdict };
+  return { ...stack, Deployment: { ...stack.Deployment, ...field } };
 }
 
 /**
@@ -66,10 +87,11 @@ export function needsVerdict({ Deployment }: StoredStack): boolean {
  * the fix of a failed release, because one of those services may be what breaks the site.
  */
 export function removesBeforeVerdict(stack: StoredStack): boolean {
-  const { Services, MonitorUntil } = stack.Deployment;
+  const { Services, Rollback, MonitorUntil } = stack.Deployment;
   const previous = stack.History.at(-2)?.State;
-  const isRepair = latestRecord(stack).Origin === 'rollback' || previous === 'failed' || previous === 'rollback-failed';
-  return isRepair && MonitorUntil === undefined && Services.some(({ Action }) => Action === 'remove');
+  const isRollback = Rollback !== undefined || latestRecord(stack).Origin === 'rollback';
+  const isRepair = isRollback || previous === 'failed' || previous === 'rollback-failed';
+  return isRepair && MonitorUntil === undefined && (Rollback ?? Services).some(({ Action }) => Action === 'remove');
 }
 
 /**
@@ -102,14 +124,15 @@ export function releaseVerdictJob(examineNode: ExamineNode): LeaderJob<Examinati
           ? nextVerdict(view, stack, comparedServices(view, stack), pending, outcome.result, now)
           : { State: 'passed', Warnings: [`the routes and ports were not checked: ${messageOf(outcome.error)}`] };
       if (equalCanonical(Verdict, pending)) return undefined;
-      return putDeployment({ ...stack, Deployment: { ...stack.Deployment, Verdict } });
+      return putDeployment(withActiveVerdict(stack, Verdict));
     },
   };
 }
 
-function pendingVerdict({ Deployment: { Phase, Rollback, Verdict } }: StoredStack): PendingVerdict | undefined {
-  const isPending = Verdict?.State === 'pending' && !Verdict.IsEarly;
-  return Phase === 'rollout' && Rollback === undefined && isPending ? Verdict : undefined;
+function pendingVerdict({ Deployment }: StoredStack): PendingVerdict | undefined {
+  const verdict = activeVerdict(Deployment);
+  const isPending = verdict?.State === 'pending' && !verdict.IsEarly;
+  return Deployment.Phase === 'rollout' && isPending ? verdict : undefined;
 }
 
 export function comparedServices(view: View, stack: StoredStack): ComparedService[] {

@@ -113,7 +113,7 @@ describe('the way back', () => {
     const world = running(web('web:1', VOLUME));
     world.comparedData = 'changed';
     world.start([web('web:1', { ...VOLUME, Env: ['MODE=typo'] })]);
-    world.agents.setBehavior('web:1', { respond: () => 500 });
+    world.agents.setBehavior('web:1', { respond: () => (world.record.Failure === undefined ? 500 : 200) });
     expect(world.finish().State).toBe('rolled-back');
   });
 
@@ -169,6 +169,48 @@ describe('the way back', () => {
     });
     expect(compared).toMatchObject([{ NodeID: old.NodeID, Volumes: ['shop_files'], SinceMs: Date.parse(stoppedAt) }]);
     expect(world.responses('a.test/')).toEqual(['web web:1', 'waits', 'web web:1']);
+  });
+});
+
+describe('a rollback', () => {
+  /** Starts a release after which the older image responds with a status, as if a migration had dropped its column. */
+  function migrated(status: number, ...services: Array<ReturnType<typeof service>>): SiteWorld {
+    const world = running(web('web:1'));
+    world.agents.setBehavior('crash:2', { exitsAfterMs: 0, exitCode: 1 });
+    world.start(services);
+    world.agents.setBehavior('web:1', { respond: () => status });
+    return world;
+  }
+
+  test.each([
+    ['has restored the site', [web('bad:1')]],
+    ['has left the site alone', [web('web:1'), job('migrate', 'crash:2')]],
+    ['has removed a service', [web('bad:1'), service('worker', 'worker:1')]],
+  ])('fails if it %s, and the older code responds with errors', (_name, services) => {
+    const world = migrated(500, ...services);
+    const { State, Notes } = world.finish();
+    expect([State, world.get('a.test/')]).toEqual(['rollback-failed', 'web web:1']);
+    expect(Notes?.slice(-2)).toEqual([
+      expect.stringMatching(/^The rollback failed: shop_web: .*500/),
+      expect.stringMatching(/^The code of revision 1 runs.* Deploy a fix\.$/),
+    ]);
+    expect(world.deploy([web('web:3')]).State).toBe('succeeded');
+  });
+
+  test('is judged only after it has removed the service that has broken the site', () => {
+    const world = migrated(500, web('web:1'), service('worker', 'worker:1'));
+    const { State } = world.finish(() => {
+      if (world.view.byName('service', 'shop_worker').length === 0 && world.record.Failure !== undefined)
+        world.agents.setBehavior('web:1', { respond: () => 200 });
+    });
+    expect(State).toBe('rolled-back');
+  });
+
+  test('waits for older code that may still be starting, and gives way to a fix', () => {
+    const world = migrated(503, web('bad:1'));
+    world.work(120);
+    expect(world.record.State).toBe('rolling-back');
+    expect(world.deploy([web('web:3')]).State).toBe('succeeded');
   });
 });
 

@@ -140,7 +140,9 @@ export function failDeployment(view: View, failed: StoredStack, failure: Deploym
   const remaining = describeRemainingData(stack, Data, mayHaveRun, logins === undefined);
   const advice = [...(logins === undefined ? [] : [logins]), ...remaining, ...describeLeftovers(stack)];
   const advised = advice.reduce(withNote, noted);
-  return withDeployment(advised, { Rollback, ...(Data && { Data }), ProgressAt: now });
+  // The rollback returns for its own verdict after it has removed its services.
+  const { MonitorUntil: _ofRelease, ...Deployment } = advised.Deployment;
+  return withDeployment({ ...advised, Deployment }, { Rollback, ...(Data && { Data }), ProgressAt: now });
 }
 
 /**

@@ -19,12 +19,13 @@ import {
 import type { Transaction, View } from '../../../../store/index.ts';
 import { putIfUnchanged } from '../../../runtime/writes.ts';
 import { readinessCheckOf } from '../comparison/baseline.ts';
+import { activeVerdict, withActiveVerdict } from '../comparison/verdict.ts';
 import { contentOf, latestRecord } from '../revisions/lookup.ts';
 import { hasOldTask } from '../revisions/readiness.ts';
 import { reloadedSince } from '../revisions/upgraded-data.ts';
 import { writtenVolumes } from '../revisions/volume-handover.ts';
 import { describeUpgraded, failDeployment, leaveInPlace, stopDeployment, withNote } from './fail-deployment.ts';
-import { withActiveProgress, withDeployment, withState } from './progress.ts';
+import { activeProgress, withActiveProgress, withState } from './progress.ts';
 
 /** Returns a service with another check for its new tasks, or without one. */
 export function withReleaseCheck(service: Service, check: ReleaseCheck | undefined): Service {
@@ -67,7 +68,7 @@ function remainingCheck(view: View, service: Service, check: ReleaseCheck, { Bas
 }
 
 /**
- * Requests the verdict on a release whose services are all updated, and acts on it. `releaseVerdictJob` provides it.
+ * Requests the verdict on a release or a rollback whose services are all updated, and acts on it. `releaseVerdictJob` provides it.
  *
  * @returns The updated stack, and whether the release has passed.
  */
@@ -76,24 +77,27 @@ export function applyVerdict(
   stack: StoredStack,
   now: Instant,
 ): { readonly next: StoredStack; readonly hasPassed: boolean } {
-  const { Services } = stack.Deployment;
   const Verdict = finalVerdict(stack, now);
   if (Verdict.State === 'passed') {
     const notes = Verdict.Warnings.map((warning) => `Warning: ${warning}.`);
     return { next: notes.reduce(withNote, stack), hasPassed: true };
   }
   const regressions = regressionsOf(Verdict);
-  const entries = Services.map((entry) => {
+  const entries = activeProgress(stack).map((entry) => {
     const regression = regressions.find(({ Service: name }) => name === entry.Name);
     if (regression === undefined) return entry;
     return withState(entry, Verdict.State === 'failed' ? 'failed' : entry.State, { message: regression.Message });
   });
-  const explained = withDeployment(withActiveProgress(stack, entries), { Verdict });
+  const explained = withActiveVerdict(withActiveProgress(stack, entries), Verdict);
   if (Verdict.State === 'pending') return { next: explained, hasPassed: false };
 
   const { Service: name, Message, TaskID } = Verdict.Regression;
   const failure = { Service: name, Message, ...(TaskID && { TaskID }) };
   const { Origin, RollbackTo } = latestRecord(stack);
+  if (stack.Deployment.Rollback !== undefined) {
+    const stopped = stopDeployment(explained, failure, '');
+    return { next: withNote(stopped, explainBrokenFallback(stack)), hasPassed: false };
+  }
   if (Origin === 'rollback' && stack.Operation === undefined)
     return { next: stopDeployment(explained, failure, explainFailedRollback(stack)), hasPassed: false };
   const upgraded = RollbackTo === undefined || stack.Operation ? [] : reloadedSince(view, stack, RollbackTo);
@@ -109,7 +113,8 @@ export function applyVerdict(
 }
 
 /** The final verdict takes over the early findings, so that their time counts. */
-function finalVerdict({ Deployment: { Verdict } }: StoredStack, now: Instant): ReleaseVerdict {
+function finalVerdict({ Deployment }: StoredStack, now: Instant): ReleaseVerdict {
+  const Verdict = activeVerdict(Deployment);
   if (Verdict === undefined) return { State: 'pending', StartedAt: now, Regressions: [] };
   if (Verdict.State !== 'pending' || !Verdict.IsEarly) return Verdict;
   return { State: 'pending', StartedAt: now, Regressions: Verdict.Regressions };
@@ -126,6 +131,11 @@ function hasSwitchedVolumes(view: View, stack: StoredStack): boolean {
     new Set(contentOf(view, stack, revision).Services.flatMap(({ Spec }) => [...writtenVolumes(Spec)]));
   const [before, after] = [volumesOf(RollbackTo), volumesOf(number)];
   return !before.isSubsetOf(after) && !after.isSubsetOf(before);
+}
+
+function explainBrokenFallback(stack: StoredStack): string {
+  const { RollbackTo } = latestRecord(stack);
+  return `The code of revision ${RollbackTo} runs, but may be unable to use data that the release has changed, as in a migration. Deploy a fix.`;
 }
 
 function explainFailedRollback(stack: StoredStack): Explanation {

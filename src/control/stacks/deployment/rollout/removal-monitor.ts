@@ -14,7 +14,7 @@ import {
 import type { View } from '../../../../store/index.ts';
 import { needsVerdict } from '../comparison/verdict.ts';
 import { latestRecord, servicesOfStack } from '../revisions/lookup.ts';
-import { withDeployment } from './progress.ts';
+import { activeProgress, withDeployment } from './progress.ts';
 
 /** Docker's defaults for a health check. */
 const HEALTH_INTERVAL_MS = 30_000;
@@ -23,14 +23,14 @@ const HEALTH_RETRIES = 3;
 const MAX_DETECTION_MS = 90_000;
 
 /**
- * Returns the stack back in the `rollout` phase, or `undefined` if the remaining services need no further check. A manual
+ * Returns the stack back in the `rollout` phase, or `undefined` if the remaining services need no further check. A
  * rollback has no monitor period, and returns only for its verdict.
  */
 export function monitorRemaining(view: View, stack: StoredStack, now: Instant): StoredStack | undefined {
-  const { Services, Rollback, MonitorUntil } = stack.Deployment;
-  const isRelease = latestRecord(stack).Origin === 'deploy';
-  if (MonitorUntil !== undefined || Rollback !== undefined || !(isRelease || needsVerdict(stack))) return undefined;
-  if (!Services.some(({ Action }) => Action === 'remove')) return undefined;
+  const { Rollback, MonitorUntil } = stack.Deployment;
+  const isRelease = latestRecord(stack).Origin === 'deploy' && Rollback === undefined;
+  if (MonitorUntil !== undefined || !(isRelease || needsVerdict(view, stack))) return undefined;
+  if (!activeProgress(stack).some(({ Action }) => Action === 'remove')) return undefined;
   const remaining = [...servicesOfStack(view, stack.Spec.Name).values()].filter(({ Spec }) => !isJob(Spec));
   if (remaining.length === 0) return undefined;
   const periodMs = Math.max(...remaining.map(({ Spec }) => updatePolicy(Spec).monitorMs + detectionMs(Spec)));

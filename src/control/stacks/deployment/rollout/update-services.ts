@@ -247,7 +247,7 @@ export class RolloutStep {
     if (nextLoader(stack.Deployment.VolumeSteps) !== undefined) return stack;
     if ([...state.live.keys()].some((name) => isTransferDue(state, name)) || isMonitoringRemoval(state)) return stack;
 
-    const isCompared = state.kind !== 'automatic-rollback' && needsVerdict(stack) && !removesBeforeVerdict(stack);
+    const isCompared = needsVerdict(state.view, stack) && !removesBeforeVerdict(stack);
     const { next: judged, hasPassed } = isCompared
       ? applyVerdict(state.view, stack, state.now)
       : { next: stack, hasPassed: true };

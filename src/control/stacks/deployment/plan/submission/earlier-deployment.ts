@@ -7,6 +7,7 @@ import {
 import type { Transaction, View } from '../../../../../store/index.ts';
 import { controlError } from '../../../../errors.ts';
 import { allOf } from '../../../../runtime/writes.ts';
+import { activeVerdict } from '../../comparison/verdict.ts';
 import { nextOperationNumber, operationsInProgress, putDeployment } from '../../revisions/deployments.ts';
 import { latestRecord } from '../../revisions/lookup.ts';
 import type { ProposedRevision } from '../proposed-revision.ts';
@@ -29,8 +30,8 @@ export function endEarlierDeployment(
   // their failing versions as they are.
   const leavesRemains = stored?.Deployment.Services.some(({ Name, Action }) => Action !== 'none' && kept?.has(Name));
   // Visitors get errors while a release waits for its verdict, so a rollback must not have to wait for that.
-  const mayReplace =
-    origin === 'deploy' ? !leavesRemains : origin === 'rollback' && stored?.Deployment.Verdict?.State === 'pending';
+  const awaitsVerdict = stored !== undefined && activeVerdict(stored.Deployment)?.State === 'pending';
+  const mayReplace = origin === 'deploy' ? !leavesRemains : origin === 'rollback' && awaitsVerdict;
   const ended = mayReplace ? endFailingDeployment(view, stored, now) : undefined;
   if (ended === undefined) return { stored, ...endBlockedDeployment(view, stored, now) };
   const { Number: number, Failure } = latestRecord(ended);
