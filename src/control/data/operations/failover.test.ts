@@ -334,6 +334,23 @@ describe('a job that uses the volume of a group', () => {
       expect([world.volume.NodeID, world.view.get('task', id)?.Status.State]).toEqual([world.standby, 'shutdown']);
     });
 
+    test('delays the move of a drain until it has stopped, even if its service is removed first', () => {
+      const { world, id } = setUp();
+      const { ServiceID } = world.view.get('task', id) ?? expect.unreachable();
+      const image = world.service(ServiceID).Spec.TaskTemplate?.ContainerSpec?.Image ?? '';
+      world.agents.setBehavior(image, { stopMs: 9_000 });
+      world.removeService(ServiceID);
+      world.run(0.5);
+      // The database may have the same image, and must stop sooner than the job.
+      world.agents.setBehavior(image, {});
+      world.setAvailability(world.primary, 'drain');
+      for (let second = 0; second < 30 && world.volume.NodeID === world.primary; second++) world.step();
+      expect([world.volume.NodeID, world.view.get('task', id)?.Status.State ?? 'shutdown']).toEqual([
+        world.standby,
+        'shutdown',
+      ]);
+    });
+
     test('is stopped if the data leaves without a hold on it', () => {
       const { world, id } = setUp();
       const relocated = [{ volume: { Name: 'shop_data', Labels: {} }, record: world.volume }];

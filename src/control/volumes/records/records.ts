@@ -117,10 +117,16 @@ export function tasksOfRecord(view: View, { NodeID, Name }: VolumeRecord): Task[
   return [...view.tasksOfNode(NodeID)].filter((task) => !isTerminal(task.Status.State) && usesIt(task));
 }
 
-/** Returns the tasks of jobs and of `ruche run` that use one of these records and have not ended. */
+/**
+ * Returns the tasks of jobs and of `ruche run` that use one of these records and have not ended. The task of a removed
+ * service counts too, because `ruche run` removes its service as soon as the task is told to stop.
+ */
 export function jobTasksOfRecords(view: View, records: readonly VolumeRecord[]): Task[] {
   const tasks = new Set(records.flatMap((record) => tasksOfRecord(view, record)));
-  return [...tasks].filter(({ ServiceID }) => isJob(view.get('service', ServiceID)?.Spec ?? {}));
+  return [...tasks].filter(({ ServiceID }) => {
+    const service = view.get('service', ServiceID);
+    return service === undefined || isJob(service.Spec);
+  });
 }
 
 export function placeOf(node: Node): Pick<VolumeRecord, 'NodeID' | 'Hostname'> {
