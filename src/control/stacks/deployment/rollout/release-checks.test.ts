@@ -267,7 +267,11 @@ test('a server that listens only on its hostname causes a warning, and fails a r
   const later = running(...stack(1));
   later.start(stack(2), { TimeoutSeconds: 60 });
   later.listensOnHostname = true;
-  expect(later.finish()).toMatchObject({ State: 'rolled-back', Failure: { Message: advice } });
+  const record = later.finish(() => {
+    // The older version listens on all addresses.
+    if (later.record.Failure !== undefined) later.listensOnHostname = false;
+  });
+  expect(record).toMatchObject({ State: 'rolled-back', Failure: { Message: advice } });
 });
 
 describe('an unchanged site in front of a changed service', () => {

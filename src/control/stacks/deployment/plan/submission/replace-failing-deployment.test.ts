@@ -71,6 +71,6 @@ test('the replacement does not return to an old image after the replaced one has
   world.run(60);
   expect(world.deploy([db('missing:1'), web('web:1')])).toMatchObject({
     State: 'failed',
-    Notes: [expect.stringContaining('has already run')],
+    Notes: [expect.stringContaining('has already run'), expect.stringContaining('Deploy a fix')],
   });
 });
