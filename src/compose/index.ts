@@ -7,6 +7,7 @@
 
 export { type CheckoutFlags, NOTHING_DEPLOYED, ProjectInputs } from './checkout/project-inputs.ts';
 export { type ProjectEdits, type Redeployment, redeploymentOf } from './checkout/redeploy.ts';
+export { compareRehearsal } from './checkout/rehearsal.ts';
 export { RecordedFiles, storeProject } from './checkout/store-project.ts';
 export { clusterVariables, compareVariables, warnOfShadowedVariables } from './checkout/variables.ts';
 export {

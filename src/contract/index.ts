@@ -123,8 +123,15 @@ export { type QueryOf, type V1Request, v1 } from './request.ts';
 export type { RotationResult } from './rotation.ts';
 export type { RunRequestBody, RunStatus } from './runs.ts';
 export { backupsOf, findStackData, localSnapshotsOf, recordsOf, type StackData } from './snapshot-owners.ts';
-export { type PlanQuery, type StackChange, stackChangeRequest, withoutRehearsal } from './stack-change.ts';
+export {
+  type PlanQuery,
+  type StackChange,
+  stackChangeRequest,
+  withAccepted,
+  withoutRehearsal,
+} from './stack-change.ts';
 export type { OperationStatus } from './stack-operations.ts';
+export type { Omission } from './stacks.ts';
 export {
   type DeployedCheckout,
   type DeploymentStatus,
@@ -170,16 +177,20 @@ export {
   describeEffects,
   describeFailure,
   describeObjectChange,
+  describeOmission,
   describeRevisionDetails,
   describeRevisionState,
   describeRevisionUser,
   describeSource,
+  OMISSION_CODES,
+  openOmissions,
   type ProgressRow,
   planObstacle,
   planRisks,
   progressRow,
   questionPhrases,
   shortenDigests,
+  withOmissions,
   withoutRepeatedNotes,
 } from './wording/stacks.ts';
 export {

@@ -23,6 +23,12 @@ export function stackChangeRequest(
   return v1('POST /stacks/{name}/rollback', { name, query, body });
 }
 
+/** Adds what the stack may give up, each as `CODE:NAME`. */
+export function withAccepted<T extends StackChange>(change: T, accepted: readonly string[] = []): T {
+  if (accepted.length === 0) return change;
+  return { ...change, body: { ...change.body, Accepted: [...(change.body.Accepted ?? []), ...accepted] } };
+}
+
 /** A manager refuses a release that still requires a rehearsal. */
 export function withoutRehearsal(change: StackChange): StackChange {
   if (change.action !== 'deploy') return change;

@@ -206,6 +206,7 @@ const rollbackRequestSchema = Type.Object(
   {
     Revision: optional(Type.Integer({ minimum: 1, description: 'a revision number' })),
     Data: optional(flag('Also restores the snapshots from the end of that revision, which discards all later writes.')),
+    Accepted: optional(list(text(), 'What returns too, although a rollback keeps it by default. See `Omissions`.')),
     AcceptedStatus: optional(
       Type.Integer({ minimum: 400, maximum: 599, description: 'an HTTP status from 400 to 599' }),
     ),
@@ -255,6 +256,13 @@ const serviceChange = named('ServiceChange', {
   Check: optional(text('How the new version of the service will be judged.')),
   Fields: list(fieldChange, 'The differences from the live service, or from the defaults for a new one.'),
 });
+
+const omissionSchema = named('Omission', {
+  Accept: text('The `CODE:NAME` that gives this up if the request lists it in `Accepted`.'),
+  Message: text(),
+  IsKept: optional(flag('A rollback keeps this unless it is accepted. Otherwise, the API refuses to apply the plan.')),
+});
+export type Omission = Type.Static<typeof omissionSchema>;
 
 const planSchema = named('Plan', {
   Stack: text(),
@@ -313,6 +321,7 @@ const planSchema = named('Plan', {
       'The entries of `Data`, `Placement` and `Warnings` that the plan of the running revision had too. A repeated `Check` is listed as `NAME: CHECK`.',
     ),
   ),
+  Omissions: Type.Optional(list(omissionSchema, 'What the stack has, and the request lacks.')),
   DataWarnings: list(text(), 'The data that services will no longer see. A client should ask for confirmation.'),
   ...warningProperties,
 });
@@ -348,6 +357,7 @@ const deployedCheckoutSchema = named('DeployedCheckout', {
     },
     { description: 'The variables that are stored for the next deployment.' },
   ),
+  RemovedVariables: Type.Optional(list(text(), 'The stored variables that have been removed since that revision.')),
   OtherAuthors: Type.Optional(
     Type.Object(
       { Variables: authorsSchema, ReplacedLines: authorsSchema, Files: authorsSchema, Directories: authorsSchema },

@@ -385,6 +385,7 @@ export {
   describeDataRollback,
   describeNewLogins,
   type ExamineNode,
+  enforceOmissions,
   examineServices,
   FAILURE_LOG_LINES,
   type FoundDatabase,

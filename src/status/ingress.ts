@@ -18,6 +18,7 @@ import {
   closedPortProblem,
   desiredReplicas,
   type HttpRoute,
+  hasRouteAddress,
   INGRESS,
   INGRESS_CA_ID,
   isIngressNode,
@@ -239,7 +240,9 @@ function certificateLookup(view: View, now: Instant): CertificateLookup {
 export function routeStatuses(view: View, service: Service, certificateOf: CertificateLookup): readonly RouteStatus[] {
   const Stack = stackOf(service);
   const common = { ServiceID: service.ID, Service: service.Spec.Name ?? '', ...(Stack && { Stack }) };
-  const withheld = new Set(service.Internal.RouteTransfer?.Withheld.map(routeAddressKey));
+  const { Withheld = [], Retained = [] } = service.Internal.RouteTransfer ?? {};
+  // An address that is retained too only keeps its guard for a while.
+  const withheld = new Set(Withheld.filter((address) => !hasRouteAddress(Retained, address)).map(routeAddressKey));
   const omissions = omissionsOf(view, service);
   return claimedRoutes(service).flatMap((route) => {
     const { Hosts, Path, Port, Tls, Redirect, BasicAuth, Maintenance } = route;

@@ -2,11 +2,13 @@ import { useQuery } from '@tanstack/react-query';
 import { useEffect, useState } from 'react';
 import { Link } from 'wouter';
 import { COMMAND, commandLine } from '../../src/commands/names.ts';
+import { withAccepted } from '../../src/contract/stack-change.ts';
 import {
   describeFailure,
   describeRevisionDetails,
   describeRevisionUser,
   describeSource,
+  openOmissions,
   planObstacle,
   planRisks,
   progressRow,
@@ -27,6 +29,7 @@ import type { DeploymentStatus, RevisionInfo } from '../data/types.ts';
 import { Action, Confirm } from './action.tsx';
 import { Ago, Badge, Card, Failure, Loading, Notice, RemedyLinks, Table } from './basics.tsx';
 import { Checkbox } from './fields.tsx';
+import { Omissions } from './omissions.tsx';
 import { Change, PlanDetails } from './plan.tsx';
 
 const PROGRESS_MS = 500;
@@ -254,22 +257,27 @@ function Changes({ name, number }: { name: string; number: number }) {
   );
 }
 
-/** Returns a stack to a revision. */
-export function RollBack({ name, number }: { name: string; number: number }) {
-  const [Data, setData] = useState(false);
-  const change: StackChange = {
-    name,
-    action: 'rollback',
-    body: { Revision: number, ...(Data && { Data }) },
-  };
-  const words = [quote(name), number, Data && '--data'].filter(Boolean);
-  // The plan must not change while it is shown, because the button applies exactly what the user has read.
-  const { data: plan, error } = useQuery({
-    queryKey: ['rollback plan', name, number, Data],
+/** The plan must not change while it is shown, because the button applies exactly what the user has read. */
+function useRollbackPlan(change: StackChange) {
+  return useQuery({
+    queryKey: ['rollback plan', change.name, change.body],
     queryFn: () => fetchPlan(change, false),
     staleTime: Number.POSITIVE_INFINITY,
     gcTime: 0,
   });
+}
+
+/** Returns a stack to a revision. */
+export function RollBack({ name, number }: { name: string; number: number }) {
+  const [Data, setData] = useState(false);
+  const [accepted, setAccepted] = useState<string[]>([]);
+  const plain: StackChange = { name, action: 'rollback', body: { Revision: number, ...(Data && { Data }) } };
+  const change = withAccepted(plain, accepted);
+  const options = accepted.map((key) => `--accept ${quote(key)}`);
+  const words = [quote(name), number, Data && '--data', ...options].filter(Boolean);
+  const { data: plan, error } = useRollbackPlan(change);
+  // The plan with the accepted things no longer lists them.
+  const omissions = useRollbackPlan(plain).data?.Omissions ?? [];
   return (
     <Confirm
       verb="Roll back"
@@ -277,11 +285,14 @@ export function RollBack({ name, number }: { name: string; number: number }) {
       run={async () => plan && applyPlan(change, plan)}
       typedName={Data && plan ? name : undefined}
       isDestructive={plan !== undefined && planRisks(plan).length > 0}
-      isDisabled={plan === undefined || !hasWork(plan) || planObstacle(plan) !== undefined}
+      isDisabled={
+        plan === undefined || !hasWork(plan) || planObstacle(plan) !== undefined || openOmissions(plan).length > 0
+      }
     >
       The stack returns to revision {number}. A rollback does not run jobs, so it undoes a migration only if it restores
       the data.
       <Checkbox label="Also restore the data, which discards all later writes" checked={Data} onChange={setData} />
+      <Omissions omissions={omissions} accepted={accepted} onChange={setAccepted} />
       {plan ? <PlanDetails plan={plan} /> : <Loading error={error} />}
     </Confirm>
   );

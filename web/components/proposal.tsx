@@ -2,7 +2,8 @@ import { useMutation } from '@tanstack/react-query';
 import { useState } from 'react';
 import { useLocation } from 'wouter';
 import type { CloneInfo } from '../../src/contract/index.ts';
-import { planObstacle, planRisks } from '../../src/contract/wording/stacks.ts';
+import { withAccepted } from '../../src/contract/stack-change.ts';
+import { openOmissions, planObstacle, planRisks } from '../../src/contract/wording/stacks.ts';
 import { send, v1 } from '../data/api.ts';
 import type { Proposal } from '../data/compose.ts';
 import { applyPlan, hasWork, stackHref } from '../data/stacks.ts';
@@ -10,6 +11,7 @@ import { useOnce } from './action.tsx';
 import { Failure } from './basics.tsx';
 import { CancelClone, CloneProgress, useClone } from './clones.tsx';
 import { Icon } from './icon.tsx';
+import { Omissions } from './omissions.tsx';
 import { Notices, PlanDetails } from './plan.tsx';
 
 /** The result has no clone if there is nothing to rehearse. */
@@ -27,6 +29,7 @@ export function Review({ proposal, onStarted }: { proposal: Proposal; onStarted?
   const [, navigate] = useLocation();
   const [started, setStarted] = useState<CloneInfo>();
   const clone = useClone(started);
+  const [accepted, setAccepted] = useState<string[]>([]);
   const rehearsal = useMutation({
     mutationFn: () => rehearse(proposal, 'always'),
     onSuccess: ({ Clone }) => setStarted(Clone),
@@ -39,7 +42,7 @@ export function Review({ proposal, onStarted }: { proposal: Proposal; onStarted?
       const needsRehearsal = !isRehearsed && change.action === 'deploy' && change.body.Rehearse !== undefined;
       const { Clone } = needsRehearsal ? await rehearse(proposal, 'risky') : {};
       if (Clone !== undefined) return setStarted(Clone);
-      await applyPlan(change, plan);
+      await applyPlan(withAccepted(change, accepted), plan);
       onStarted?.();
       navigate(`${stackHref(plan.Stack)}/deployments`);
     },
@@ -48,6 +51,7 @@ export function Review({ proposal, onStarted }: { proposal: Proposal; onStarted?
   const [startRehearsal, start] = [useOnce(rehearsal.mutate), useOnce(deployment.mutate)];
   const isPending = rehearsal.isPending || deployment.isPending || (clone !== undefined && clone.EndedAt === undefined);
   const isDisabled = isPending || planObstacle(plan) !== undefined;
+  const hasOpenOmissions = openOmissions(plan).some(({ Accept }) => !accepted.includes(Accept));
   const hasNotPassed = clone?.EndedAt !== undefined && clone.State !== 'passed';
   const risks = [...planRisks(plan), ...(hasNotPassed ? ['has not passed its rehearsal'] : [])];
   return (
@@ -64,6 +68,7 @@ export function Review({ proposal, onStarted }: { proposal: Proposal; onStarted?
           </ul>
         </details>
       )}
+      <Omissions omissions={openOmissions(plan)} accepted={accepted} onChange={setAccepted} />
       {clone && <CloneProgress clone={clone} />}
       {rehearsal.isSuccess && !clone && <p>The release starts no task, so there is nothing to rehearse.</p>}
       <Failure error={deployment.error ?? rehearsal.error} />
@@ -80,7 +85,7 @@ export function Review({ proposal, onStarted }: { proposal: Proposal; onStarted?
             <button
               type="button"
               className={risks.length > 0 ? 'danger' : 'primary'}
-              disabled={isDisabled}
+              disabled={isDisabled || hasOpenOmissions}
               onClick={start}
             >
               {isPending && <Icon name="busy" />}

@@ -1,4 +1,5 @@
 // The browser translates Compose files with the code of `ruche deploy`, so a manager never parses YAML.
+
 import {
   formatDiagnostic,
   locateProject,
@@ -9,6 +10,7 @@ import {
   redeploymentOf,
 } from '../../src/compose/index.ts';
 import type { DeployedCheckout } from '../../src/contract/index.ts';
+import { withOmissions } from '../../src/contract/wording/stacks.ts';
 import { send, v1 } from './api.ts';
 import { fetchPlan, type StackChange } from './stacks.ts';
 import type { Plan } from './types.ts';
@@ -103,7 +105,10 @@ async function propose(name: string, redeployment: Redeployment, showsValues: bo
   );
   return {
     change,
-    plan: { ...plan, DataWarnings: [...plan.DataWarnings, ...redeployment.risksOf(plan)] },
+    plan: withOmissions(
+      { ...plan, DataWarnings: [...plan.DataWarnings, ...redeployment.risksOf(plan)] },
+      redeployment.omissionsOf(plan),
+    ),
     notes: [...(ofNotes ?? []), ...notes],
     warnings: [...(ofWarnings ?? []), ...warnings],
   };

@@ -1,6 +1,6 @@
 /** Compares the inputs of a project with those of the running release. See docs/design/checkouts.md. */
 import { formatList } from '../../base/index.ts';
-import type { DeployedCheckout, Plan } from '../../contract/index.ts';
+import type { DeployedCheckout, Omission, Plan } from '../../contract/index.ts';
 import {
   type BuildRecord,
   type CheckoutRecord,
@@ -25,6 +25,9 @@ export interface CheckoutFlags {
   readonly removeUntracked?: readonly string[];
   readonly trust?: readonly string[];
 }
+
+/** What a checkout says about itself. A deployment without one passes the deployed values on. */
+type OriginRecord = Pick<CheckoutRecord, 'ComposeFiles' | 'Repository' | 'Rehearses'>;
 
 type DirectoryRecord = NonNullable<CheckoutRecord['Directories']>[string];
 
@@ -51,6 +54,10 @@ export abstract class ProjectInputs {
   readonly notes = new Set<string>();
   /** The changes that need confirmation. */
   readonly risks = new Set<string>();
+  /** The changes that the user must accept by name, by their `CODE:NAME`. */
+  readonly omissions = new Map<string, string>();
+  /** The same for what the running revision has used, and this one lacks. It matters only if the plan changes something. */
+  readonly missingInputs = new Map<string, string>();
   readonly warnings = new Set<string>();
   /** The variables without a value, if the running revision has no record of whether they had one. */
   readonly unverifiedVariables = new Set<string>();
@@ -62,11 +69,13 @@ export abstract class ProjectInputs {
   readonly overriddenLines = new Set<string>();
   readonly completeFiles = new Set<string>();
   readonly suppliedVariables = new Set<string>();
+  readonly shellVariables = new Set<string>();
   readonly payloadFiles = new Map<string, string>();
   readonly directories = new Map<string, DirectoryRecord>();
   readonly builds = new Map<string, BuildRecord>();
   /** It is undefined if the Compose files cannot be deployed again without a checkout. */
   project: StoredProject | undefined;
+  origin: OriginRecord;
   readonly #keptImages: string[] = [];
   readonly #removals: readonly string[];
   readonly #trustedUsers: readonly string[];
@@ -83,6 +92,8 @@ export abstract class ProjectInputs {
       ...deployed,
       ...(deployed.Record && { Record: withVariableFiles(deployed.Record, isCanonical) }),
     };
+    const { ComposeFiles = [], Repository = {}, Rehearses = false } = deployed.Record ?? {};
+    this.origin = { ComposeFiles, Repository, Rehearses };
     this.#removals = (flags.removeUntracked ?? []).map((path) => this.absolute(path));
   }
 
@@ -91,6 +102,23 @@ export abstract class ProjectInputs {
 
   /** Reports whether every checkout has the file that a path resolves to, because Git tracks it. */
   abstract tracks(path: string): boolean;
+
+  /** A preview is compared with its stack, from which it takes nothing away. */
+  get isPreview(): boolean {
+    return this.stack !== this.deployedStack;
+  }
+
+  /** Whether the untracked files may be those of one developer. Without Git, a project has only one copy. */
+  get hasPrivateFiles(): boolean {
+    return !this.isPreview && this.deployed.Source !== undefined;
+  }
+
+  /** Notes that an untracked file of variables replaces the deployed one. */
+  replacesUntracked(path: string, message: string): void {
+    const accept = `untracked:${path}`;
+    if (!this.hasPrivateFiles) this.risks.add(message);
+    else this.omissions.set(accept, [this.omissions.get(accept) ?? [], message].flat().join('; '));
+  }
 
   absolute(path: string): string {
     return resolvePath(this.directory, path);
@@ -140,6 +168,9 @@ export abstract class ProjectInputs {
       OverriddenLines: [...this.overriddenLines].sort(),
       CompleteFiles: [...this.completeFiles].sort(),
       SuppliedVariables: [...this.suppliedVariables].sort(),
+      ShellVariables: [...this.shellVariables].sort(),
+      ComposeFiles: this.origin.ComposeFiles ?? [],
+      Repository: this.origin.Repository ?? {},
       PayloadFiles: { ...earlier?.PayloadFiles, ...Object.fromEntries(this.payloadFiles) },
       Directories: { ...earlier?.Directories, ...Object.fromEntries(this.directories) },
       Builds: { ...earlier?.Builds, ...Object.fromEntries(this.builds) },
@@ -149,7 +180,7 @@ export abstract class ProjectInputs {
     };
     const filled = Object.entries(parts).filter(([, part]) => Object.keys(part).length > 0);
     return {
-      Checkout: Object.fromEntries(filled),
+      Checkout: { ...Object.fromEntries(filled), ...(this.origin.Rehearses && { Rehearses: true }) },
       BaseRevision: this.deployed.Revision,
       KeptPaths: [...this.keptPaths],
       KeptImages: this.#keptImages,
@@ -164,17 +195,40 @@ export abstract class ProjectInputs {
 
   /** Returns the changes that need confirmation. They name files and variables, but have no content. */
   risksOf(plan: Plan): string[] {
-    // Only the manager can compare the content of a secret.
-    const replaced = plan.Objects.flatMap(({ Kind, Name, Action }) => {
-      const path = this.payloadFiles.get(payloadKey(Kind, Name));
-      // A mounted file changes between a secret and a config with its mode.
-      const changesKind = Action === 'create' && this.deployed.Payloads.some((payload) => payload.Name === Name);
-      return path !== undefined && !this.kept.has(path) && (Action === 'update' || changesKind) ? path : [];
-    });
-    const risks = replaced.map((path) => `${path} is not in Git, and it differs from the deployed file`);
+    const risks = this.#replacedFiles(plan)
+      .filter(({ isSecret }) => !isSecret || !this.hasPrivateFiles)
+      .map(({ message }) => message);
     if (this.unverifiedVariables.size > 0 && changesSettings(plan))
       risks.push(`${formatList([...this.unverifiedVariables])} may have had a value from a file that is missing here`);
     return [...this.risks, ...risks];
+  }
+
+  /**
+   * Returns what the running revision has, and this checkout lacks or replaces. The manager cannot see that.
+   *
+   * @param plan It is undefined if the manager has refused the request.
+   */
+  omissionsOf(plan: Plan | undefined): Omission[] {
+    const hasChanges = !plan || plan.Objects.length > 0 || plan.Changes.some(({ Action }) => Action !== 'none');
+    const secrets = plan && this.hasPrivateFiles ? this.#replacedFiles(plan).filter(({ isSecret }) => isSecret) : [];
+    const all = new Map([
+      ...(hasChanges ? this.missingInputs : []),
+      ...secrets.map(({ path, message }) => [`untracked:${path}`, message] as const),
+      ...this.omissions,
+    ]);
+    return Array.from(all, ([Accept, Message]) => ({ Accept, Message }));
+  }
+
+  /** Returns the untracked files whose secrets and configs get another content. Only the manager can compare that. */
+  #replacedFiles({ Objects }: Plan) {
+    return Objects.flatMap(({ Kind, Name, Action }) => {
+      const path = this.payloadFiles.get(payloadKey(Kind, Name));
+      // A mounted file changes between a secret and a config with its mode.
+      const changesKind = Action === 'create' && this.deployed.Payloads.some((payload) => payload.Name === Name);
+      if (path === undefined || this.kept.has(path) || (Action !== 'update' && !changesKind)) return [];
+      const message = `${path} is not in Git, and it differs from the deployed file`;
+      return { path, message, isSecret: Kind === 'secret' || changesKind };
+    });
   }
 }
 

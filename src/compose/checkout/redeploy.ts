@@ -1,6 +1,7 @@
 /** Deploys the stored Compose files of a stack again, with the images, the files and the secrets of its running revision. */
+
 import { formatList } from '../../base/index.ts';
-import type { DeployedCheckout, Plan } from '../../contract/index.ts';
+import type { DeployedCheckout, Omission, Plan } from '../../contract/index.ts';
 import {
   type PayloadKind,
   PROJECT_DIRECTORIES_LABEL,
@@ -20,6 +21,7 @@ import { namesResultOf } from '../translate/built-images.ts';
 import { stackRequestOf } from '../translate/request.ts';
 import type { Stack, StackPayload, StackService } from '../translate/stack.ts';
 import type { CheckoutFlags } from './project-inputs.ts';
+import { compareRehearsal } from './rehearsal.ts';
 import { RecordedFiles, storeProject } from './store-project.ts';
 import { describeBuild, describeMounts, KEPT_CONTENT, StoredInputs, WITHHELD_VALUE } from './stored-project.ts';
 import { compareVariables, missingDotenvLines, warnOfShadowedVariables } from './variables.ts';
@@ -47,6 +49,8 @@ export interface Redeployment {
   readonly warnings: readonly string[];
   /** Returns the changes that need confirmation. */
   risksOf(plan: Plan): string[];
+  /** Returns the changes that the user must accept by name. */
+  omissionsOf(plan: Plan | undefined): Omission[];
 }
 
 /**
@@ -80,6 +84,7 @@ export function redeploymentOf(
   if (edits === undefined) requireKnownVariables(inputs, project);
   compareVariables(inputs, project.variableUsage, request.variables, variables);
   warnOfShadowedVariables(inputs, project);
+  if (edits !== undefined) compareRehearsal(inputs, project);
   const files = new RecordedFiles(inputs.translationFiles());
   const translated = checked(() => inputs.translate(project, files));
   const sent = withKeptInputs(inputs, translated);
@@ -108,6 +113,7 @@ export function redeploymentOf(
     ],
     warnings: [...inputs.warnings],
     risksOf: (plan) => inputs.risksOf(plan),
+    omissionsOf: (plan) => inputs.omissionsOf(plan),
   };
 }
 

@@ -1,4 +1,5 @@
 import { formatList } from '../../base/index.ts';
+import type { CheckoutRecord } from '../../model/index.ts';
 import { COMMAND, equalCanonical, type VariableTemplate, withoutFallbacks } from '../../model/index.ts';
 import type { UntrustedValue } from '../diagnostics.ts';
 import type { Project } from '../load/project.ts';
@@ -97,7 +98,10 @@ export function compareVariables(
     const names = new Set([...before.keys(), ...used.keys()]);
     const changed = [...names].filter((name) => !isSameLine(before.get(name), used.get(name), stored));
     if (changed.length > 0 && checkout.deployed.Record !== undefined)
-      checkout.risks.add(`${path} is not in Git, and it differs from the deployed file in ${formatList(changed)}`);
+      checkout.replacesUntracked(
+        path,
+        `${path} is not in Git, and it differs from the deployed file in ${formatList(changed)}`,
+      );
     if (path === '.env' && used.size === 0) continue;
     recordFile(checkout, path, used);
     if (checkout.usesDeployed(path)) checkout.kept.add(path);
@@ -188,7 +192,8 @@ function recordStoredVariables(checkout: ProjectInputs, { stored, overridden }: 
 
 function requireCompleteFile(checkout: ProjectInputs, path: string): void {
   if (checkout.usesDeployed(path) && !checkout.deployed.Record?.CompleteFiles?.includes(path))
-    checkout.risks.add(
+    checkout.replacesUntracked(
+      path,
       `${path} is missing, and the cluster has only those of its variables that the project used before`,
     );
   checkout.completeFiles.add(path);
@@ -236,19 +241,41 @@ function compareSuppliedVariables(
   shell: ReadonlyMap<string, string>,
   named: readonly string[],
 ): void {
-  const before = new Set(checkout.deployed.Record?.SuppliedVariables);
-  const mayMissFile = checkout.deployed.Record === undefined && !files.has(checkout.absolute('.env'));
+  const { Record: record } = checkout.deployed;
+  const fromFiles = new Set(record?.SuppliedVariables);
+  // A preview does not get the shell of its stack.
+  const fromShell = new Set(checkout.isPreview ? [] : shellVariablesOf(record));
+  const mayMissFile = record === undefined && !files.has(checkout.absolute('.env'));
   const lost: string[] = [];
-  for (const name of before) if (!lookups.has(name)) checkout.suppliedVariables.add(name);
+  for (const name of fromFiles) if (!lookups.has(name)) checkout.suppliedVariables.add(name);
+  for (const name of fromShell) if (!lookups.has(name)) checkout.shellVariables.add(name);
   for (const [name, hasValue] of lookups) {
-    if (hasValue && (before.has(name) || !shell.has(name))) checkout.suppliedVariables.add(name);
-    if (!hasValue && before.has(name) && !named.includes(name)) lost.push(name);
-    if (!hasValue && mayMissFile && !name.startsWith('COMPOSE_')) checkout.unverifiedVariables.add(name);
+    const isSetting = name.startsWith('COMPOSE_');
+    if (hasValue && (fromFiles.has(name) || !shell.has(name))) checkout.suppliedVariables.add(name);
+    else if (hasValue && !isSetting) checkout.shellVariables.add(name);
+    if (!hasValue && (fromFiles.has(name) || fromShell.has(name)) && !named.includes(name)) lost.push(name);
+    if (!hasValue && mayMissFile && !isSetting) checkout.unverifiedVariables.add(name);
   }
-  if (lost.length > 0)
-    checkout.risks.add(
-      `${formatList(lost)} had a value in the running release, and would now be empty or have the default`,
-    );
+  reportLostVariables(checkout, lost);
+}
+
+function reportLostVariables(checkout: ProjectInputs, lost: readonly string[]): void {
+  const { RemovedVariables = [] } = checkout.deployed;
+  const describe = (names: readonly string[]) =>
+    `${formatList(names)} had a value in the running release, and would now be empty or have the default`;
+  // `ruche env rm` has given the value up, but someone else may have run that command.
+  const expected = lost.filter((name) => checkout.isPreview || RemovedVariables.includes(name));
+  if (expected.length > 0) checkout.risks.add(describe(expected));
+  for (const name of lost)
+    if (!expected.includes(name)) checkout.missingInputs.set(`variable:${name}`, describe([name]));
+}
+
+/** A revision of version 0.7 has these names only in its stored project. */
+function shellVariablesOf({ ShellVariables, Project }: CheckoutRecord = {}): readonly string[] {
+  const values = Object.entries(Project?.Values ?? {});
+  return (
+    ShellVariables ?? values.filter(([name, value]) => value && !name.startsWith('COMPOSE_')).map(([name]) => name)
+  );
 }
 
 function deployedFiles({ deployed }: ProjectInputs): Map<string, Lines> {

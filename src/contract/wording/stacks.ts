@@ -2,8 +2,8 @@
  * The words for plans, progress and revisions that the CLI and the dashboard share. This file runs in a browser. Its
  * results contain untrusted text, which a terminal must not receive as it is.
  */
-import { formatList } from '../../base/index.ts';
-import type { DeploymentStatus, Plan, RevisionInfo } from '../stacks.ts';
+import { formatList, formatShellArgument } from '../../base/index.ts';
+import type { DeploymentStatus, Omission, Plan, RevisionInfo } from '../stacks.ts';
 
 type ServiceChange = Plan['Changes'][number];
 type Progress = DeploymentStatus['Services'][number];
@@ -75,13 +75,44 @@ export function withoutRepeatedNotes(plan: Plan): Plan {
   return { ...plan, Changes, Data: onlyNew(Data), Placement: onlyNew(Placement), Warnings: onlyNew(Warnings) };
 }
 
+/** The kinds of things that a stack has. See docs/reference/deployments.md. */
+export const OMISSION_CODES = [
+  'build',
+  'commit',
+  'data',
+  'file',
+  'guard',
+  'port',
+  'project',
+  'protection',
+  'secret',
+  'untracked',
+  'variable',
+] as const;
+
+/** Returns an omission with the option that accepts it. */
+export function describeOmission({ Message, Accept }: Omission): string {
+  return `${Message}. To give that up, add: --accept ${formatShellArgument(Accept)}`;
+}
+
+/** Returns the omissions that someone must accept before a plan is applied. */
+export function openOmissions({ Omissions = [] }: Plan): Omission[] {
+  return Omissions.filter(({ IsKept }) => !IsKept);
+}
+
+/** Adds the omissions that only the client can find. */
+export function withOmissions(plan: Plan, omissions: readonly Omission[]): Plan {
+  return omissions.length === 0 ? plan : { ...plan, Omissions: [...omissions, ...(plan.Omissions ?? [])] };
+}
+
 /** Returns what a person should have seen before a plan is applied, as phrases such as `leaves data behind`. */
-export function planRisks({ Changes, DataWarnings, Fit, WarningDetails = [] }: Plan): string[] {
+export function planRisks({ Changes, DataWarnings, Fit, Omissions = [], WarningDetails = [] }: Plan): string[] {
   const removed = Changes.filter(({ Action }) => Action === 'remove' || Action === 'replace').map(({ Name }) => Name);
   return [
     removed.length > 0 && `removes ${formatList(removed)}`,
     DataWarnings.length > 0 && 'leaves data behind or puts it at risk',
     ...new Set(WarningDetails.flatMap(({ Code }) => questionPhrases.get(Code) ?? [])),
+    Omissions.some(({ Accept, IsKept }) => IsKept && Accept.startsWith('secret:')) && 'keeps a secret that has changed',
     Fit?.State === 'does-not-fit' && 'has tasks that do not fit',
   ].filter((risk) => risk !== false);
 }

@@ -26,9 +26,10 @@ export interface Write {
  *
  * - `note`: a fact that the user may want to know. It must not describe a loss, a leak or a wrong result.
  * - `question`: one action that is hard to undo. The client must have the user confirm it, which `--yes` does.
+ * - `omission`: the request would give up something that the stack has. Only its own `accept` confirms that.
  * - `refusal`: the request would lose data or expose it, so it is rejected. No option of a client overrides that.
  */
-export type Severity = 'note' | 'question' | 'refusal';
+export type Severity = 'note' | 'question' | 'omission' | 'refusal';
 
 /** Something that a write or a plan has to tell its user. Programs read `code` and `severity`, and only people read `message`. */
 export interface Finding {
@@ -69,6 +70,7 @@ export interface Finding {
     | 'data-moved'
     | 'rotation-kept'
     | 'route'
+    | 'secret'
     | 'service-omitted'
     | 'setting'
     | 'shared-name'
@@ -84,6 +86,8 @@ export interface Finding {
   /** What the message recommends, if anything. */
   readonly remedies?: readonly Remedy[];
   readonly isWarning?: true;
+  /** The `CODE:NAME` that gives up what an omission lacks, or what a note says that a rollback keeps. */
+  readonly accept?: string;
 }
 
 /** A note that clients emphasize, because the request may not do what the user expects. */
@@ -126,8 +130,8 @@ export function warningsAbout(subject: string, messages: WarningMessages): Warni
 }
 
 /** Puts the subject before the message, for a list that covers several objects. */
-export function withNamedSubject({ code, subject, message }: Warning): Warning {
-  return warning(code, subject, `${subject}: ${message}`);
+export function withNamedSubject({ code, subject, message, accept }: Warning): Warning {
+  return { ...warning(code, subject, `${subject}: ${message}`), ...(accept && { accept }) };
 }
 
 /** Converts a store time to the time of day. */

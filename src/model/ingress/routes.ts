@@ -68,6 +68,23 @@ export interface HttpRoute {
   readonly WaitMs?: number;
 }
 
+/** The labels that keep visitors out of a route, each with its name in messages. */
+export const ROUTE_GUARDS = {
+  'ruche.http.basic-auth': 'password',
+  'ruche.http.forward-auth': 'forward authentication',
+  'ruche.http.allow': 'allowlist',
+} as const;
+
+export type GuardLabel = keyof typeof ROUTE_GUARDS;
+
+export function guardsOf({ BasicAuth, ForwardAuth, Allow }: HttpRoute): GuardLabel[] {
+  const guards: GuardLabel[] = [];
+  if (BasicAuth !== undefined) guards.push('ruche.http.basic-auth');
+  if (ForwardAuth !== undefined) guards.push('ruche.http.forward-auth');
+  if (Allow.length > 0) guards.push('ruche.http.allow');
+  return guards;
+}
+
 const NO_ROUTES: readonly HttpRoute[] = [];
 const parsedRoutes = new WeakMap<Labels, readonly HttpRoute[]>();
 

@@ -81,10 +81,8 @@ export function servedRoutes(service: RoutedService): readonly HttpRoute[] {
   const withheld = new Set(RouteTransfer.Withheld.map(routeAddressKey));
   const routes = filterRouteAddresses(labeled, (address) => !withheld.has(routeAddressKey(address)));
   // A rollback of the service can bring a retained address back into its labels.
-  for (const retained of filterRouteAddresses(
-    RouteTransfer.Retained,
-    (address) => !hasRouteAddress(labeled, address),
-  )) {
+  const remaining = filterRouteAddresses(RouteTransfer.Retained, (address) => !hasRouteAddress(routes, address));
+  for (const retained of remaining) {
     let { Name } = retained;
     for (let count = 1; routes.some((route) => route.Name === Name); count++) Name = `retained-${count}`;
     routes.push({ ...retained, Name });

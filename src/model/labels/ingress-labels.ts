@@ -89,6 +89,7 @@ export const ingressLabels = {
   'ruche.http.allow': {
     ...routeOption,
     type: addressListType,
+    canBeOff: true,
     defaultText: 'all clients',
     description: 'Admits only the clients with these addresses. Others get status 403.',
   },
@@ -108,6 +109,7 @@ export const ingressLabels = {
   'ruche.http.basic-auth': {
     ...routeOption,
     type: secretType,
+    canBeOff: true,
     description:
       'Admits only the users in this secret, which has a line `USER:PASSWORD` or `USER:HASH` for each. Others get status 401.',
   },
@@ -145,6 +147,7 @@ export const ingressLabels = {
   'ruche.http.forward-auth': {
     ...routeOption,
     type: forwardAuthType,
+    canBeOff: true,
     description:
       'Admits a request only if this service of the same stack responds to its headers with a status of 2xx. That service needs a route to the port.',
   },

@@ -157,16 +157,6 @@ const kinds = [
   { key: 'backup', noun: 'scheduled backups', has: hasBackupSchedule },
 ] as const;
 
-/** Says which protection the data of a service loses with a new spec, unless that spec asks for it with the value `off`. */
-export function describeLostProtection(live: ServiceSpec, desired: ServiceSpec): string | undefined {
-  if (potentialDataMounts(desired).length === 0) return undefined;
-  const isDeclined = (key: ProtectionKey) => (key === 'backup' ? isTurnedOff(desired, key) : declinesGroup(desired));
-  const lost = kinds.filter(({ key, has }) => has(live) && !has(desired) && !isDeclined(key)).map(({ noun }) => noun);
-  return lost.length === 0
-    ? undefined
-    : `${desired.Name}: its data will no longer have this protection: ${formatList(lost)}`;
-}
-
 /**
  * Describes each service of one stack whose data lacks a protection that other data of the stack has. After a failover
  * or a restore, only a part of such an application would return. A label with the value `off` accepts that.

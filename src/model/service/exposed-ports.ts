@@ -1,6 +1,6 @@
 /** Finds the published ports that are probably left over from development, and that would expose something on a cluster. */
 import { COMMAND } from '../../commands/index.ts';
-import { type HttpRoute, httpRoutes } from '../ingress/routes.ts';
+import { guardsOf, httpRoutes, ROUTE_GUARDS } from '../ingress/routes.ts';
 import { publishAddressesOf } from '../labels/container.ts';
 import type { Labels } from '../labels/lookup.ts';
 import type { PortConfig, ServiceSpec } from '../spec/service-spec.ts';
@@ -43,19 +43,14 @@ export function exposureOf(
   if (TargetPort === undefined) return undefined;
   const routes = Protocol === 'tcp' ? httpRoutes(labels) : [];
   for (const route of routes) {
-    const guard = guardOf(route);
+    const [guard] = guardsOf(route);
     const [host] = route.Hosts;
     const servesRoute = route.Port === TargetPort || WEB_PORTS.has(TargetPort);
-    if (guard !== undefined && host !== undefined && servesRoute) return { kind: 'route', host, guard };
+    if (guard !== undefined && host !== undefined && servesRoute)
+      return { kind: 'route', host, guard: ROUTE_GUARDS[guard] };
   }
   const product = DATABASE_PORTS.get(TargetPort);
   return product === undefined ? undefined : { kind: 'database', product };
-}
-
-function guardOf({ BasicAuth, Allow, ForwardAuth }: HttpRoute): string | undefined {
-  if (BasicAuth !== undefined) return 'password';
-  if (ForwardAuth !== undefined) return 'forward authentication';
-  return Allow.length > 0 ? 'allowlist' : undefined;
 }
 
 export interface ExposedPort {

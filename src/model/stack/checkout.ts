@@ -21,6 +21,17 @@ const buildRecordSchema = struct('ruche.BuildRecord', {
 });
 export type BuildRecord = Static<typeof buildRecordSchema>;
 
+/** Identifies a project whose stack may be named after nothing but its folder. The client reports it, so it proves nothing. */
+const repositorySchema = struct('ruche.CheckoutRepository', {
+  /** The commits without parents. A shallow clone does not know them. */
+  Roots: list(string()),
+  /** The host and the path of each remote, without credentials. */
+  Remotes: list(string()),
+  /** The project's directory, relative to the top of the repository. */
+  Path: string(),
+});
+export type CheckoutRepository = Static<typeof repositorySchema>;
+
 /**
  * What a revision took from files that Git does not track, so that a checkout without them can deploy the same release.
  * Paths are relative to the project's directory. It has the values of variables, so viewers must not receive it.
@@ -37,6 +48,13 @@ export const checkoutRecordSchema = struct('ruche.CheckoutRecord', {
   CompleteFiles: list(string()),
   /** The names of the variables that got a value from any file, including tracked ones and `--env-file`. */
   SuppliedVariables: list(string()),
+  /** The names of the other variables that got a value from the shell. */
+  ShellVariables: list(string()),
+  /** The Compose files that were merged, and whether Git tracks each of them. */
+  ComposeFiles: list(struct('ruche.ComposeFile', { Path: string(), IsUntracked: bool() })),
+  Repository: pointer(repositorySchema),
+  /** The key `rehearse` of `x-ruche`. */
+  Rehearses: bool(),
   /** The path of the untracked file of a secret or config, by its `payloadKey`. */
   PayloadFiles: map(string()),
   /** A mounted directory has no entry if it is unknown which of its files Git tracks. */

@@ -50,7 +50,7 @@ export const stackRequestSchema = struct('ruche.StackRequest', {
       DefaultOrders: pointer(list(stringEnum('string', 'UpdateConfig', 'RollbackConfig'))),
       /** Whether the user has not written the `Parallelism` of updates, so that the manager may choose their strategy. */
       HasDefaultParallelism: bool(),
-      /** The published ports for which the user has written no address. They are refused for a database or a cache. */
+      /** The published ports for which the user has written no address. They are refused in a stack with a route, and for a database. */
       PortsWithoutAddress: list(portConfigSchema),
       /** The names of the variables in each command and label, which plans then hide. Without it, that is unknown. */
       VariableFields: pointer(map(list(string()))),
@@ -71,7 +71,7 @@ export const stackRequestSchema = struct('ruche.StackRequest', {
   Unselected: list(string()),
   /** What happens to a file in a project directory that the application has changed too. By default, the request fails. */
   FileConflicts: stringEnum('string', ...conflictResolutions),
-  /** Creates a missing volume even if a node that may have it does not respond. By default, the request fails. */
+  /** Lets a mount start without its data, because it gets another volume, or because a node that may have it does not respond. */
   AllowsEmptyVolumes: bool(),
   /** Takes no snapshots before the release. By default, it stops if one of them fails. */
   SkipsSnapshots: bool(),
@@ -125,6 +125,8 @@ export const stackRequestSchema = struct('ruche.StackRequest', {
   /** The users whose kept files and variables the caller accepts as their own. */
   TrustedUsers: list(string()),
   Source: pointer(revisionSourceSchema),
+  /** What the stack may give up, each as `CODE:NAME`. The `Omissions` of a plan have these values. */
+  Accepted: list(string()),
   TimeoutSeconds: uint32(),
   /** An HTTP status with which a site that worked before may respond after this deployment. */
   AcceptedStatus: uint32(),

@@ -65,6 +65,7 @@ export async function describeCheckout(
   const { number, content } = base;
   const variables = variablesAndRemovals(view, owner);
   const current = content.Checkout && withoutVariables(withoutReplacedValues(content, variables), variables);
+  const RemovedVariables = variables.filter(({ Value }) => Value === undefined).map(({ Name }) => Name);
   // The stored project has values from the shell that deployed the stack, which a branch must not get.
   const Record = current && (owner === stack ? current : withoutProject(current));
   // A branch may well be behind the commit of its stack.
@@ -82,6 +83,7 @@ export async function describeCheckout(
     Revision: number,
     ...(Record && { Record }),
     ...(Source && { Source }),
+    ...(RemovedVariables.length > 0 && { RemovedVariables }),
     Payloads,
     Directories,
   };

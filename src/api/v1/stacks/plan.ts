@@ -1,5 +1,5 @@
 import { hash } from 'node:crypto';
-import { type FieldChange, type Plan, questionPhrases } from '../../../contract/index.ts';
+import { type FieldChange, type Omission, type Plan, questionPhrases } from '../../../contract/index.ts';
 import {
   asRevisionService,
   baseRevision,
@@ -97,7 +97,14 @@ export function describePlan(decision: DeploymentPlan, showsValues: boolean): Pl
 
 /** Adds findings to the lists of a plan. */
 export function withFindings(plan: Plan, findings: readonly Finding[]): Plan {
-  const { Data = [], Placement = [], Warnings = [], DataWarnings = [] } = Object.groupBy(findings, listOf);
+  const {
+    Data = [],
+    Placement = [],
+    Warnings = [],
+    DataWarnings = [],
+    Omissions = [],
+  } = Object.groupBy(findings, listOf);
+  const omissions = [...(plan.Omissions ?? []), ...Omissions.flatMap(omissionOf)];
   const messagesOf = (list: readonly Finding[]) => list.map(({ message }) => message);
   const placement = [...(plan.Placement ?? []), ...messagesOf(Placement)];
   return {
@@ -106,11 +113,19 @@ export function withFindings(plan: Plan, findings: readonly Finding[]): Plan {
     ...(placement.length > 0 && { Placement: placement }),
     Warnings: [...plan.Warnings, ...messagesOf(Warnings)],
     DataWarnings: [...plan.DataWarnings, ...messagesOf(DataWarnings)],
+    ...(omissions.length > 0 && { Omissions: omissions }),
     WarningDetails: [...(plan.WarningDetails ?? []), ...warningDetails([...Warnings, ...DataWarnings])],
   };
 }
 
-function listOf({ severity, code, isWarning }: Finding): 'Data' | 'Placement' | 'Warnings' | 'DataWarnings' {
+function omissionOf({ severity, message, accept }: Finding): Omission[] {
+  return accept === undefined
+    ? []
+    : [{ Accept: accept, Message: message, ...(severity === 'note' && { IsKept: true }) }];
+}
+
+function listOf({ severity, code, isWarning, accept }: Finding) {
+  if (accept !== undefined) return 'Omissions';
   if (severity === 'question') return questionPhrases.has(code) ? 'Warnings' : 'DataWarnings';
   if (isWarning) return 'Warnings';
   return code === 'placement' ? 'Placement' : 'Data';

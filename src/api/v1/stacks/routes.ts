@@ -177,10 +177,16 @@ async function deploy(
 async function rollBack(
   submit: Submit,
   exchange: Exchange<ParameterOf<'POST /stacks/{name}/rollback'>>,
-  { Revision, TimeoutSeconds, Data, AcceptedStatus }: RequestOf<'POST /stacks/{name}/rollback'>,
+  { Revision, TimeoutSeconds, Data, Accepted, AcceptedStatus }: RequestOf<'POST /stacks/{name}/rollback'>,
 ) {
   return submit(exchange, {
-    request: { kind: 'rollback', stack: exchange.param('name'), revision: Revision, withData: Data },
+    request: {
+      kind: 'rollback',
+      stack: exchange.param('name'),
+      revision: Revision,
+      withData: Data,
+      accepted: Accepted,
+    },
     inputs: { acceptedStatus: AcceptedStatus },
     timeoutSeconds: TimeoutSeconds,
     comparesRelease: true,

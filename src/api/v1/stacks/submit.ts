@@ -3,6 +3,7 @@ import { type Plan, type PlanQuery, planObstacle } from '../../../contract/index
 import type { DeploymentPlan } from '../../../control/index.ts';
 import {
   type Caller,
+  enforceOmissions,
   examineServices,
   findingsAbout,
   findRehearsal,
@@ -157,7 +158,7 @@ async function submit(
     onPlanned(planned);
     return described;
   }
-  if (!isDryRun) refuseUnrehearsed(request, planned);
+  if (!isDryRun) refuseUnconfirmed(request, planned);
   // These checks read files and snapshots on the nodes, which only an authorized request may do.
   const plan = withFindings(described, [
     ...preceding.flatMap(({ findings }) => findings),
@@ -201,8 +202,9 @@ async function examineRunningRelease(
   return await examineServices(plan, (...call) => examiner.examineNode(...call), signal);
 }
 
-/** A client that cannot run a rehearsal must not skip it silently. */
-function refuseUnrehearsed(request: PlanRequest, planned: DeploymentPlan): void {
+/** A client that cannot ask about omissions or run a rehearsal must not skip those steps silently. */
+function refuseUnconfirmed(request: PlanRequest, planned: DeploymentPlan): void {
+  enforceOmissions(planned.findings);
   const { Rehearse } = request.kind === 'deploy' ? request.sent : {};
   if (Rehearse !== undefined && findRehearsal(planned, Rehearse === 'always') !== undefined)
     throw invalid(advise`this release must be rehearsed first; deploy it with: ${{ Kind: 'deploy' }}`);

@@ -4,14 +4,15 @@ import type { Command } from 'commander';
 import { fetchApi } from '../../../client/index.ts';
 import { describeVariableUpdate, GENERATED_PASSWORD_BYTES, type RequestOf, v1 } from '../../../contract/index.ts';
 import { COMMAND, quoteCommand } from '../../../model/index.ts';
+import { acceptOption } from '../../everyday/stack/omissions.ts';
 import { resolveDaemon, withConnection } from '../../shared/connection.ts';
 import { MAX_TEXT_BYTES, readFileOrStdin, readTextOrStdin } from '../../shared/input-files.ts';
 import { collect, quietOption } from '../../shared/options.ts';
-import { printNote, printPlain } from '../../shared/output.ts';
+import { printable, printNote, printPlain } from '../../shared/output.ts';
 import { requireStack, type StackFlag } from '../../shared/project/project.ts';
 import { prompt } from '../../shared/prompt.ts';
 import { applicationCliError } from '../errors.ts';
-import { copyOfVariables } from './copy.ts';
+import { copyOfVariables, describeUncopied } from './copy.ts';
 import type { RedeployFlags } from './deploy.ts';
 import type { ListVariablesFlags } from './list.ts';
 
@@ -31,6 +32,7 @@ export function registerEnv(program: Command): void {
     subcommand(name)
       .option('--deploy', 'Deploy this change now, and leave everything else as it runs')
       .option('-y, --yes', 'With --deploy, apply the plan without a prompt')
+      .addOption(acceptOption())
       .option('-d, --detach', 'With --deploy, return as soon as the deployment has started')
       .option(
         '--trust <user>',
@@ -84,6 +86,7 @@ export function registerEnv(program: Command): void {
     .description('Deploy all changes of variables that are not deployed, and leave everything else as it runs')
     .option('--dry-run', 'Print the plan, and change nothing')
     .option('-y, --yes', 'Apply the plan without a prompt')
+    .addOption(acceptOption())
     .option('-d, --detach', 'Return as soon as the deployment has started')
     .option(
       '--trust <user>',
@@ -113,9 +116,10 @@ export function registerEnv(program: Command): void {
         });
       const deployed = await fetchApi(await resolveDaemon(flags), v1('GET /stacks/{name}/checkout', { name: source }));
       const variables = copyOfVariables(source, deployed, names, flags.trust ?? []);
+      if (names.length === 0) for (const note of describeUncopied(deployed)) printNote(printable(note));
       if (flags.rotatedSecrets) return await update(stack, { ...variables, RotatedSecretsOf: source }, flags);
       if (variables.Variables.length === 0) {
-        const reason = `it has no stored variables; to store those of a file, use "${COMMAND.envImport}"`;
+        const reason = `it has no stored variables, and keeps no .env; to store those of a file, use "${COMMAND.envImport}"`;
         throw applicationCliError('env-copy-refused', { source, reason });
       }
       await update(stack, variables, flags);
@@ -125,8 +129,8 @@ export function registerEnv(program: Command): void {
 const stackOf = ({ stack }: EnvFlags) => requireStack(stack, 'a stack with --stack');
 const hasValue = (assignment: string) => assignment.includes('=');
 
-function checkDeployFlags({ deploy, yes, detach, trust }: EnvFlags): void {
-  if (!deploy && (yes || detach || trust)) throw applicationCliError('env-deploy-missing');
+function checkDeployFlags({ deploy, yes, accept, detach, trust }: EnvFlags): void {
+  if (!deploy && (yes || accept || detach || trust)) throw applicationCliError('env-deploy-missing');
 }
 
 /** A script can repeat this without locking an application out of its database. */

@@ -16,7 +16,10 @@ export async function deployVariables(
 ): Promise<void> {
   const variables = named ?? (await pendingVariables(daemon, name));
   const deployed = await fetchApi(daemon, v1('GET /stacks/{name}/checkout', { name }));
-  const { request, fileNotes, notes, warnings, risksOf } = redeploymentOf(name, deployed, { ...flags, variables });
+  const { request, fileNotes, notes, warnings, risksOf, omissionsOf } = redeploymentOf(name, deployed, {
+    ...flags,
+    variables,
+  });
   const fileWarnings = fileNotes.filter(({ level }) => level === 'warning').map(formatDiagnostic);
   const notesFor = (plan: Plan) => ({
     notes,
@@ -25,7 +28,7 @@ export async function deployVariables(
   });
   await planAndApply(
     daemon,
-    { name, action: 'deploy', body: request, notesFor, ...(named && { isAgreed: true }) },
+    { name, action: 'deploy', body: request, notesFor, omissionsFor: omissionsOf, ...(named && { isAgreed: true }) },
     flags,
   );
 }

@@ -95,7 +95,10 @@ export function registerDeploy(program: Command): void {
       ).conflicts(['preview', 'offline']),
     )
     .option('--no-rehearse', 'Ignore the key "rehearse" of x-ruche')
-    .option('--allow-empty-volumes', 'Create the missing volumes even if a node that may have them does not respond')
+    .option(
+      '--allow-empty-volumes',
+      'Let a mount start without its data, because it gets another volume, or a node that may have it does not respond',
+    )
     .option(
       '--upgrade-data <service>',
       'Move the data of PostgreSQL to the major version of its new image (repeatable)',
@@ -206,7 +209,7 @@ export async function deploy(services: readonly string[], flags: DeployFlags): P
     return {
       notes: [...disabled.map(describeDisabledService), ...imageNotes, ...notes, ...untracked.notes],
       risks: untracked.risks,
-      questions: [...questions, ...untracked.questions],
+      questions,
       omittedWarnings,
       warnings: [
         ...nameWarnings,
@@ -217,13 +220,14 @@ export async function deploy(services: readonly string[], flags: DeployFlags): P
       ],
     };
   };
+  const omissionsFor = (plan: Plan | undefined) => checkout.omissionsOf(plan);
   const beforeApply = (plan: Plan) => copyLocalData(daemon, localData.copied, plan);
   const specs = stack.services.map(({ spec }) => spec);
   const amend = async (plan: Plan) => (flags.ingress ? await offerIngress(daemon, plan, specs) : plan);
   const agreement = flags.isAgreed && ({ isAgreed: true } as const);
   await planAndApply(
     daemon,
-    { name: stack.name, action: 'deploy', body, notesFor, amend, beforeApply, ...agreement },
+    { name: stack.name, action: 'deploy', body, notesFor, omissionsFor, amend, beforeApply, ...agreement },
     flags,
   );
   if (flags.dryRun || process.exitCode) return;

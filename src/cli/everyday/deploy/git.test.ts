@@ -42,6 +42,7 @@ async function commit(directory = '.', ...initOptions: string[]): Promise<void> 
 
 const READS: Record<GitCommand, string[]> = {
   'check-ignore': ['--', 'new'],
+  'diff-tree': ['--root', '-r', 'HEAD'],
   log: ['-1', '--format=%s'],
   'ls-files': ['--others', '--exclude-standard'],
   'merge-base': ['--is-ancestor', 'HEAD', 'HEAD'],

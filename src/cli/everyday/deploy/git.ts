@@ -17,6 +17,7 @@ const TIMEOUT_MS = 120_000;
 /** The commands that only read, with the options that keep them from running Git in a submodule, which has settings of its own. */
 const COMMANDS = {
   'check-ignore': [],
+  'diff-tree': ['--no-ext-diff'],
   log: [],
   'ls-files': [],
   'merge-base': [],
@@ -125,17 +126,27 @@ async function findDirectory(root: string, option: '--git-dir' | '--git-common-d
   return resolve(root, output.replace(/\n$/, ''));
 }
 
+/** Returns the URLs of the remotes of the real repository. They may contain credentials. */
+export async function readRemotes(root: string): Promise<string[]> {
+  const settings = await readAllSettings(root);
+  return settings.filter(([key]) => /^remote\..+\.url$/.test(key)).map(([, url]) => url);
+}
+
 /** Returns the effective values of `COPIED_SETTINGS`, including those from the user's own files. */
 async function readSettings(root: string): Promise<ReadonlyMap<string, string>> {
+  return new Map((await readAllSettings(root)).filter(([key]) => COPIED_SETTINGS.includes(key)));
+}
+
+async function readAllSettings(root: string): Promise<Array<readonly [key: string, value: string]>> {
   const locations = Object.entries(process.env).filter(([name]) => name.startsWith('GIT_CONFIG_'));
   const listing = await git(root, ['--git-dir=.git', 'config', '--list', '-z'], Object.fromEntries(locations));
-  const settings = new Map<string, string>();
-  for (const entry of outputOf('config', listing).split('\0')) {
-    // A setting without a value is a true boolean.
-    const [, key = '', value = 'true'] = /^([^\n]*)(?:\n(.*))?$/s.exec(entry) ?? [];
-    if (COPIED_SETTINGS.includes(key)) settings.set(key, value);
-  }
-  return settings;
+  return outputOf('config', listing)
+    .split('\0')
+    .map((entry) => {
+      // A setting without a value is a true boolean.
+      const [, key = '', value = 'true'] = /^([^\n]*)(?:\n(.*))?$/s.exec(entry) ?? [];
+      return [key, value];
+    });
 }
 
 function renderSettings(settings: ReadonlyMap<string, string>): string {

@@ -5,6 +5,7 @@ import {
   asPreview,
   type CheckoutFlags,
   clusterVariables,
+  compareRehearsal,
   compareVariables,
   formatDiagnostic,
   loadProject,
@@ -29,7 +30,7 @@ import { localFiles, projectPath, withFile } from '../../shared/project/files.ts
 import { stackOfPreview } from '../../shared/project/project.ts';
 import { selectWithBases } from './build/base-images.ts';
 import { Checkout } from './checkout/checkout.ts';
-import { recordProjectFiles, refuseIgnoredOverride } from './checkout/compose-files.ts';
+import { compareComposeFiles, recordProjectFiles, refuseIgnoredOverride } from './checkout/compose-files.ts';
 import { checkInheritedDirectories } from './checkout/directory.ts';
 import { checkoutFiles, recordPayloads } from './checkout/single-files.ts';
 import { attachDirectories, type PackedStack } from './directories/attach.ts';
@@ -96,6 +97,8 @@ export async function readStack(
   const project =
     flags.preview === undefined ? loaded : asPreview(loaded, flags.preview, checkout.deployed.PreviewDomain);
   recordProjectFiles(checkout, project);
+  compareComposeFiles(checkout, project, keys.length > 0);
+  compareRehearsal(checkout, project);
   compareVariables(checkout, project.variableUsage, request.variables);
   warnOfShadowedVariables(checkout, project);
   const files = new RecordedFiles(checkoutFiles(checkout, request.files));

@@ -128,7 +128,9 @@ export function registerRollback(program: Command): void {
 
 function addRollback(parent: Command): Command {
   return withConnection(withSubmitOptions(parent.command('rollback')))
-    .description('Deploy an earlier revision again, with its images and secrets. Its jobs do not run')
+    .description(
+      'Return to the code and the variables of an earlier revision. Guards, closed ports, protection, data and secrets stay, and jobs do not run',
+    )
     .argument(...optionalStack)
     .argument('[revision]', 'Revision to return to (default: the last good one before what runs now)')
     .option('--data', 'Also restore the volumes with snapshots. Without a revision, this undoes the newest release');

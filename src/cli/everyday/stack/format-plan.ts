@@ -3,6 +3,7 @@ import {
   changedServices,
   describeEffects,
   describeObjectChange,
+  describeOmission,
   type FieldChange,
   type Plan,
   questionPhrases,
@@ -77,7 +78,11 @@ export function formatPlan(complete: Plan, options: PlanOptions): string[] {
   const detailed = changes.filter((change) => !summarized.includes(change));
   const isUnchanged = plan.Unchanged && plan.Objects.length === 0;
   const placement = isVerbose || changes.some(mayRegroup) ? (plan.Placement ?? []) : [];
+  const linesOf = (isKept: boolean) =>
+    (plan.Omissions ?? []).filter(({ IsKept = false }) => IsKept === isKept).map(describeOmission);
   const risks = [
+    ...section('red', 'What the stack has, and this plan lacks:', linesOf(false)),
+    ...section('yellow', 'Kept as it is now:', linesOf(true)),
     ...section('red', 'Data that is left behind or at risk:', mergeSubjects(plan.DataWarnings)),
     ...section('red', 'Tasks that do not fit:', formatUnplaced(plan)),
     ...section('yellow', 'Warnings:', formatWarnings(plan, warnings)),

@@ -4,6 +4,8 @@ import { type DaemonAddress, describeCluster, fetchApi } from '../../../client/i
 import {
   type CloneInfo,
   commandOf,
+  describeOmission,
+  type Omission,
   type Plan,
   type PlanQuery,
   planObstacle,
@@ -12,6 +14,8 @@ import {
   type StackChange,
   stackChangeRequest,
   type VolumeOperationInfo,
+  withAccepted,
+  withOmissions,
   withoutRehearsal,
 } from '../../../contract/index.ts';
 import { describeVolumes } from '../../../model/index.ts';
@@ -27,6 +31,7 @@ import { commandDurationMs, confirm } from '../../shared/prompt.ts';
 import { stackCliError } from './errors.ts';
 import { formatPlan, type LocalNotes } from './format-plan.ts';
 import { enablesIngress } from './ingress-offer.ts';
+import { acceptOption, confirmOmissions, refuseEmptyRollback, unaccepted } from './omissions.ts';
 import { confirmUnrehearsed, rehearse } from './rehearse.ts';
 
 /** A manager waits up to 45 seconds for registries, and up to 10 each for its forecast and for the nodes. */
@@ -36,6 +41,7 @@ const SLOW_REQUEST_MS = 3_000;
 
 export interface SubmitFlags extends ConnectionOptions {
   readonly yes?: true;
+  readonly accept?: readonly string[];
   readonly dryRun?: true;
   readonly detach?: true;
   readonly showValues?: true;
@@ -55,6 +61,8 @@ interface LocalFindings extends LocalNotes {
 type Request = StackChange & {
   /** Returns the notes about the Compose files that belong in this plan, and further risks that need confirmation. */
   readonly notesFor?: (plan: Plan) => LocalFindings;
+  /** Returns what only the checkout shows to be missing. It gets no plan if the manager has refused the request. */
+  readonly omissionsFor?: (plan: Plan | undefined) => Omission[];
   /** Adds further steps to the plan, such as enabling the ingress. */
   readonly amend?: (plan: Plan) => Promise<Plan>;
   /** The user has already asked for this change, so only a risk leads to a prompt, even on a terminal. */
@@ -69,6 +77,7 @@ export function withSubmitOptions(command: Command): Command {
     .option('--verbose', 'Show every note, every field of new services, and all output of builds')
     .option('--show-values', 'Show the values of variables and driver options in the plan')
     .option('-y, --yes', 'Apply the plan without a prompt')
+    .addOption(acceptOption())
     .option('-d, --detach', 'Return as soon as the deployment has started')
     .option('--timeout <duration>', 'Fail after this long without progress (default: 10m)')
     .option('--accept-status <code>', 'Let a site that worked before respond with this HTTP status, such as 404')
@@ -101,12 +110,13 @@ function timeoutField({ timeout }: SubmitFlags): { readonly TimeoutSeconds?: num
  * Shows the plan of a request, applies exactly that plan, and waits for the deployment. The exit status is 1 unless the
  * new revision runs in the end.
  */
-export async function planAndApply(daemon: DaemonAddress, request: Request, flags: SubmitFlags): Promise<void> {
+export async function planAndApply(daemon: DaemonAddress, change: Request, flags: SubmitFlags): Promise<void> {
+  const request = withAccepted(change, flags.accept);
   const { name } = request;
   const print = (...lines: readonly string[]) => screenOf(flags).write(terminalText(`${lines.join('\n')}\n`));
   let Rehearsal: CloneInfo | undefined;
   const finish = (result: object) => (flags.json ? printJson({ ...result, Rehearsal }) : undefined);
-  const planned = await send(daemon, request, { 'dry-run': true, 'show-values': flags.showValues === true });
+  const planned = await fetchPlan(daemon, request, flags);
   const { risks = [], questions = [], ...notes } = request.notesFor?.(planned) ?? {};
   const warnings = [...questions.map((question) => `This plan ${question}.`), ...(notes.warnings ?? [])];
   const plan = withRisks((await request.amend?.(planned)) ?? planned, risks);
@@ -115,6 +125,7 @@ export async function planAndApply(daemon: DaemonAddress, request: Request, flag
   if (flags.dryRun && hasWork) Rehearsal = await rehearse(daemon, request, plan, print);
   if (Rehearsal !== undefined && Rehearsal.State !== 'passed') process.exitCode = 1;
   if (flags.dryRun && hasWork) print('This was a dry run, so nothing was changed.');
+  if (!flags.dryRun) refuseEmptyRollback(request, plan);
   if (!flags.dryRun && !hasWork) await reportUndoneJobs(daemon, name, flags);
   if (flags.dryRun || !hasWork) return finish(plan);
 
@@ -123,6 +134,7 @@ export async function planAndApply(daemon: DaemonAddress, request: Request, flag
   if (obstacle !== undefined) throw stackCliError('stack-plan-refused', { obstacle: printable(obstacle) });
   const ingressSteps = enablesIngress(plan) ? ['enables the ingress'] : [];
   const reasons = [...planRisks(plan), ...questions, ...ingressSteps];
+  const answers = await confirmOmissions(plan, flags.yes ? [] : reasons);
   if (!flags.yes && (reasons.length > 0 || !request.isAgreed)) await confirmPlan(reasons);
   Rehearsal = await rehearse(daemon, request, plan, print);
   if (Rehearsal?.State === 'failed' || Rehearsal?.State === 'canceled') {
@@ -131,8 +143,22 @@ export async function planAndApply(daemon: DaemonAddress, request: Request, flag
   }
   if (Rehearsal?.State === 'inconclusive' && !flags.yes) await confirmUnrehearsed();
   await request.beforeApply?.(plan);
-  await apply(daemon, withoutRehearsal(request), plan);
+  await apply(daemon, withoutRehearsal(withAccepted(request, answers)), plan);
   finish({ ...plan, Deployment: await follow(daemon, request, plan, flags, print) });
+}
+
+/** Returns the manager's plan with the omissions of the checkout. If the manager refuses, they are printed before its error. */
+async function fetchPlan(daemon: DaemonAddress, request: Request, flags: SubmitFlags): Promise<Plan> {
+  const omissionsFor = (plan: Plan | undefined) => unaccepted(request.omissionsFor?.(plan) ?? [], flags.accept);
+  try {
+    const plan = await send(daemon, request, { 'dry-run': true, 'show-values': flags.showValues === true });
+    return withOmissions(plan, omissionsFor(plan));
+  } catch (error) {
+    const isRefused = error instanceof RucheError && error.code === 'daemon-rejected' && error.params.status === 409;
+    for (const omission of isRefused ? omissionsFor(undefined) : [])
+      writeError(`Warning: ${printable(describeOmission(omission))}\n`);
+    throw error;
+  }
 }
 
 /** Waits for a plan that has been applied. Returns the result of its deployment, unless there is none to wait for. */

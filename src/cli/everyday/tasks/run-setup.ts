@@ -12,6 +12,7 @@ export interface SetupFlags extends ConnectionOptions {
   /** Whether to start the services that the service depends on. */
   readonly deps: boolean;
   readonly yes?: true;
+  readonly accept?: readonly string[];
 }
 
 /**

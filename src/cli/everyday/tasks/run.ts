@@ -20,6 +20,7 @@ import { parseWholeNumber } from '../../shared/options.ts';
 import { printable, writeError } from '../../shared/output.ts';
 import { POLL_MS, retryDuringOutage } from '../../shared/polling.ts';
 import { composeOption } from '../../shared/spellings.ts';
+import { acceptOption } from '../stack/omissions.ts';
 import { connectStandardStreams, printFailureHint, resizeTerminal } from './attach.ts';
 import { taskCliError } from './errors.ts';
 import { type ProcessFlags, streamsOf, withProcessOptions } from './process-options.ts';
@@ -53,6 +54,7 @@ export function registerRun(program: Command): void {
     .addOption(composeOption('--rm'))
     .option('--no-deps', 'If the service is not deployed yet, do not start its dependencies')
     .option('-y, --yes', 'If the service is not deployed yet, set it up without a prompt')
+    .addOption(acceptOption())
     .action((name: string, words: readonly string[], flags: RunFlags, command: Command) =>
       runOnce(name, words, flags).catch((error: unknown) => exitWithError(error, command, NO_RESULT_STATUS)),
     );

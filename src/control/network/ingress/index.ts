@@ -25,4 +25,4 @@ export {
 } from './proxy-checks.ts';
 export type { RenewalQuery, RenewalWindow } from './renewal-information-job.ts';
 export { failureReports, workingTasks } from './task-routes.ts';
-export { type RouteOwners, routeHolder, routeOwners, startTransfer, withTransfer } from './transfer.ts';
+export { isLastingGuard, type RouteOwners, routeHolder, routeOwners, startTransfer, withTransfer } from './transfer.ts';

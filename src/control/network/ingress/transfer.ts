@@ -1,13 +1,17 @@
 /** Decides which routes a service serves when its labels change. `stacks/deployment/rollout/route-transfer.ts` completes the transfer. */
 import {
   filterRouteAddresses,
+  guardsOf,
   type HttpRoute,
+  hasFeatureLevel,
   hasRouteAddress,
   httpRoutes,
+  LEVEL_0_8,
   matchRoute,
   type RouteAddress,
   type RouteTransfer,
   routeAddresses,
+  routeAddressKey,
   type Service,
   type ServiceSpec,
   servedRoutes,
@@ -57,7 +61,45 @@ export function startTransfer(view: View, service: Service, owners?: RouteOwners
     const owner = owners(address);
     return owner !== undefined && owner !== service.Spec.Name;
   });
-  return withTransfer(service, { Withheld, Retained });
+  // The proxies of version 0.7 would serve such an address with neither route.
+  const guarded = hasFeatureLevel(view, LEVEL_0_8) ? lastingGuards(served, labeled) : [];
+  return withTransfer(service, {
+    Withheld: [...Withheld, ...routeAddresses(guarded).filter((address) => hasRouteAddress(labeled, address))],
+    Retained: [...filterRouteAddresses(Retained, (address) => !hasRouteAddress(guarded, address)), ...guarded],
+  });
+}
+
+/**
+ * Returns a route for each address that loses a guard. It is the new route with the old guards, and it lasts until the
+ * last old task has gone. That version may have no login of its own, and it serves while the new one starts or fails.
+ */
+function lastingGuards(served: readonly HttpRoute[], labeled: readonly HttpRoute[]): HttpRoute[] {
+  if (served.every((route) => guardsOf(route).length === 0)) return [];
+  const addresses = new Map(routeAddresses([...served, ...labeled]).map((each) => [routeAddressKey(each), each]));
+  return [...addresses.values()].flatMap((address) => {
+    const [old, next] = [routeFor(served, address), routeFor(labeled, address)];
+    if (old === undefined || next === undefined || !losesGuard(old, next)) return [];
+    const { BasicAuth = next.BasicAuth, ForwardAuth = next.ForwardAuth } = old;
+    const Allow = old.Allow.length > 0 ? old.Allow : next.Allow;
+    const guards = { Allow, ...(BasicAuth && { BasicAuth }), ...(ForwardAuth && { ForwardAuth }) };
+    return { ...next, ...guards, Hosts: [address.Host], Path: address.Path };
+  });
+}
+
+/** Reports whether a service retains an address only for a guard that its labels no longer have. */
+export function isLastingGuard({ Spec, Internal }: Service, address: RouteAddress): boolean {
+  const retained = Internal.RouteTransfer?.Retained.find((route) => hasRouteAddress([route], address));
+  const next = routeFor(httpRoutes(Spec.Labels), address);
+  return retained !== undefined && next !== undefined && losesGuard(retained, next);
+}
+
+function losesGuard(old: HttpRoute, next: HttpRoute): boolean {
+  return guardsOf(old).some((guard) => !guardsOf(next).includes(guard));
+}
+
+function routeFor(routes: readonly HttpRoute[], address: RouteAddress): HttpRoute | undefined {
+  return matchRoute(address, (host) => routes.filter(({ Hosts }) => Hosts.includes(host)).map((route) => ({ route })))
+    ?.route;
 }
 
 /** Sets the transfer of a service, or removes it if it has no effect. */

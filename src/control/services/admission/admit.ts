@@ -1,8 +1,9 @@
 import { assert } from '../../../base/index.ts';
-import { checkDataLabels, type ServiceSpec } from '../../../model/index.ts';
+import { describeOmission } from '../../../contract/index.ts';
+import { advise, checkDataLabels, type ServiceSpec } from '../../../model/index.ts';
 import { controlError } from '../../errors.ts';
 import { type Finding, finding, type Warning, warning } from '../../runtime/write-context.ts';
-import type { ProposedWrite } from './rule.ts';
+import type { ProposedWrite, Violation } from './rule.ts';
 import { RULES } from './rules.ts';
 
 declare const admitted: unique symbol;
@@ -18,7 +19,8 @@ export interface Admitted {
 interface Review {
   readonly spec: ServiceSpec;
   readonly warnings: readonly Warning[];
-  readonly refusals: readonly Finding[];
+  /** The refusals, and the omissions that the user has not accepted. */
+  readonly obstacles: readonly Finding[];
 }
 
 /**
@@ -27,37 +29,55 @@ interface Review {
  * @throws {RucheError} `write-refused` with the messages of all refusals.
  */
 export function admit(write: ProposedWrite): Admitted {
-  const { spec, warnings, refusals } = review(write);
-  if (refusals.length > 0) throw controlError('write-refused', { reason: listRefusals(refusals, 'the change') });
+  const { spec, warnings, obstacles } = review(write);
+  if (obstacles.length > 0) throw controlError('write-refused', { reason: listRefusals(obstacles, 'the change') });
   return { spec, warnings } as Admitted; // The cast only adds the brand.
 }
 
 /** Applies the rules to a write, and returns their findings instead of throwing. A plan collects those of all its services. */
 export function review(write: ProposedWrite): Review {
-  const name = write.spec.Name ?? '';
   const warnings: Warning[] = [];
-  const refusals: Finding[] = [];
+  const obstacles: Finding[] = [];
   let { spec } = write;
   for (const rule of RULES) {
     const answer = rule.on[write.origin];
     if (typeof answer !== 'string') continue;
-    for (const { code, problem, keep, keptNote } of rule.check({ ...write, spec })) {
-      if (answer === 'keep' && keep !== undefined) {
-        spec = keep(spec);
-        if (keptNote !== undefined) warnings.push(warning(code, name, keptNote));
-        continue;
-      }
-      assert(problem !== undefined, 'a violation that is not kept has a problem', { rule: rule.name });
-      refusals.push(finding('refusal', code, name, `${name}: ${problem}`));
+    for (const violation of rule.check({ ...write, spec })) {
+      const accept = write.plan && answer !== 'refuse' ? violation.accept : undefined;
+      if (accept !== undefined && write.plan?.accepted.includes(accept)) continue;
+      if (answer === 'keep' && violation.keep !== undefined) {
+        spec = violation.keep(spec);
+        warnings.push(...describeKept(write, violation, accept));
+      } else obstacles.push(describeObstacle(write, violation, accept));
     }
   }
   if (spec !== write.spec) checkDataLabels(spec);
-  return { spec, warnings, refusals };
+  return { spec, warnings, obstacles };
 }
 
-/** Puts all refusals into one text, so that one edit can end them. */
-export function listRefusals(refusals: readonly Finding[], subject: string): string {
-  const messages = [...new Set(refusals.map(({ message }) => message))];
+function describeKept({ spec, plan }: ProposedWrite, violation: Violation, accept: string | undefined): Warning[] {
+  const { code, keptNote, optOut } = violation;
+  if (keptNote === undefined) return [];
+  const message = plan === undefined && optOut !== undefined ? `${keptNote}: ${optOut}` : keptNote;
+  return [{ ...warning(code, spec.Name ?? '', message), ...(accept && { accept }) }];
+}
+
+function describeObstacle({ spec }: ProposedWrite, { code, problem }: Violation, accept: string | undefined): Finding {
+  const { Name: name = '' } = spec;
+  assert(problem !== undefined, 'a violation that is not kept has a problem', { code });
+  const message = advise`${name}: ${problem}`;
+  return accept === undefined
+    ? finding('refusal', code, name, message)
+    : { ...finding('omission', code, name, message), accept };
+}
+
+/** Puts all refusals and omissions into one text, so that one edit can end them. */
+export function listRefusals(obstacles: readonly Finding[], subject: string): string {
+  const messages = [...new Set(obstacles.map(withOption))];
   const heading = messages.length === 1 ? [] : [`${subject} is refused for ${messages.length} reasons:`];
   return [...heading, ...messages].join('\n  ');
+}
+
+export function withOption({ message, accept }: Finding): string {
+  return accept === undefined ? message : describeOmission({ Message: message, Accept: accept });
 }

@@ -1,29 +1,6 @@
-import { COMMAND, dataNameOf, isIgnoredMount, projectDirectories, type ServiceSpec } from '../../../model/index.ts';
-import {
-  implicitMounts,
-  keepDeclaredLocations,
-  keepImplicitVolumes,
-  mountsOf,
-  targetOf,
-} from '../../volumes/records/index.ts';
+import { dataNameOf, type ServiceSpec } from '../../../model/index.ts';
+import { implicitMounts, keepDeclaredLocations, keepImplicitVolumes } from '../../volumes/records/index.ts';
 import type { ProposedWrite, Violation } from './rule.ts';
-
-/**
- * Finds a host path that is mounted in place of the volume of a directory such as `./uploads`. The docker CLI sends that
- * line as a path on its own machine, which does not have the data.
- */
-export function replacedDirectories({ live, spec }: ProposedWrite): Violation[] {
-  if (live === undefined) return [];
-  const binds = mountsOf(spec).filter((mount) => mount.Type === 'bind' && !isIgnoredMount(spec, mount));
-  return projectDirectories(live.Spec.TaskTemplate).flatMap(({ Kind, Path, Volume }) => {
-    const mounts = mountsOf(live.Spec).filter(({ Source }) => Source === Volume);
-    const bind = binds.find((mount) => mounts.map(targetOf).includes(targetOf(mount)));
-    if (Kind !== 'data' || bind === undefined) return [];
-    const fact = `the data of ${Path} is in the volume ${Volume}, and not in the host path ${bind.Source}`;
-    const optOut = `to run without that data, list ${bind.Target} in the label ruche.volume.ignore`;
-    return { code: 'data-at-risk', problem: `${fact}; deploy the project with "${COMMAND.deploy}", or, ${optOut}` };
-  });
-}
 
 /** Finds the volumes that a deployment has mounted in place of anonymous ones, and that the spec lacks. */
 export function droppedImplicitVolumes({ view, live, spec }: ProposedWrite): Violation[] {

@@ -2,28 +2,35 @@
 
 import { changeDuringUpgrade } from './data-upgrade.ts';
 import { droppedDatabaseLabels, overlappingServers, replicasOfDatabase, unsharedReplicas } from './databases.ts';
-import { droppedImplicitVolumes, droppedLocations, replacedDirectories } from './mounts.ts';
+import { droppedGuards, strippedGuards } from './guards.ts';
+import { droppedImplicitVolumes, droppedLocations } from './mounts.ts';
 import { type Exemption, exempt, type Origin } from './origin.ts';
-import { portsBypassingRoutes } from './ports.ts';
+import { openedPorts, portsBypassingRoutes, portsOfUnknownImage } from './ports.ts';
 import { droppedProtection } from './protection.ts';
+import { replacedData } from './replaced-data.ts';
 import type { Check } from './rule.ts';
+import { returningSecrets, undoneRotations } from './secrets.ts';
+import { droppedValues } from './variables.ts';
 
 /**
  * What follows from a violation:
  *
- * - `keep`: the write goes on with what the service has, and says so.
- * - `refuse`: the write fails.
+ * - `keep`: the write goes on with what the service has, and says so. If that is impossible, it asks or fails.
+ * - `ask`: the write needs the user to accept the violation by its name.
+ * - `refuse`: the write fails, and says which line would allow it.
  */
-type Answer = 'keep' | 'refuse' | Exemption;
+type Answer = 'keep' | 'ask' | 'refuse' | Exemption;
+type Answers = Readonly<Record<Origin, Answer>>;
 
-export interface Rule {
+interface Rule {
   readonly name: string;
   readonly check: Check;
-  readonly on: Readonly<Record<Origin, Answer>>;
+  readonly on: Answers;
 }
 
 /** The origins whose spec no user has written. */
 const derived = {
+  restore: exempt('the stack has no services, and gets back what it had'),
   clone: exempt('a clone is a sealed copy, which has no earlier state'),
   run: exempt('a one-off task is a new service without routes, ports and protection'),
   restart: exempt('only the counter of forced updates changes'),
@@ -32,14 +39,39 @@ const derived = {
   rollout: exempt('the revision was admitted when it was submitted, and an automatic rollback only undoes it'),
 } as const;
 
-const earlierSpec = exempt('the service has already run with this spec');
-
-/** The origins that return to a spec. */
-const returning = { rollback: earlierSpec, restore: earlierSpec, 'docker-rollback': earlierSpec } as const;
-
+const asInSwarm = exempt("tools for Swarm rely on its behavior for the services that only Docker's API has written");
+const disposable = exempt('the data and the secrets of a preview are disposable');
+const earlierSpec = exempt('the service has already run with this spec, or the rollback has put this into it');
 const planningStep = exempt('a planning step decides this from the files and the images');
-const restoredSpec = exempt('the spec that a rollback restores has them already');
-const duringDeployment = exempt('no other revision or operation starts during the deployment that upgrades the data');
+const duringDeployment = exempt('no other revision starts during the deployment that upgrades the data');
+
+/** The answers for something that a stack has. A file must give it up explicitly, and anything else keeps it. */
+const possession: Answers = {
+  ...derived,
+  deploy: 'refuse',
+  preview: 'refuse',
+  rollback: 'keep',
+  docker: 'keep',
+  'docker-rollback': 'keep',
+  swarm: asInSwarm,
+  'swarm-rollback': asInSwarm,
+};
+
+/** Returns the answers for a rule that gives an update through Docker's API what a deployment gets from its plan. */
+function withoutPlan(answer: Answer): Answers {
+  return {
+    ...derived,
+    deploy: planningStep,
+    preview: planningStep,
+    rollback: earlierSpec,
+    docker: answer,
+    'docker-rollback': earlierSpec,
+    swarm: answer,
+    'swarm-rollback': earlierSpec,
+  };
+}
+
+const readsNoImage = exempt('only a deployment reads images');
 
 /** The order matters, because each rule sees what the earlier ones have kept. */
 export const RULES: readonly Rule[] = [
@@ -49,68 +81,33 @@ export const RULES: readonly Rule[] = [
     on: {
       ...derived,
       deploy: duringDeployment,
+      preview: duringDeployment,
       rollback: duringDeployment,
-      restore: duringDeployment,
       docker: 'refuse',
       'docker-rollback': 'refuse',
+      swarm: 'refuse',
+      'swarm-rollback': 'refuse',
       restart: 'refuse',
     },
   },
+  { name: 'implicit-volumes', check: droppedImplicitVolumes, on: withoutPlan('keep') },
+  { name: 'mounted-data', check: replacedData, on: { ...possession, preview: disposable, docker: 'refuse' } },
+  { name: 'database-labels', check: droppedDatabaseLabels, on: withoutPlan('keep') },
+  { name: 'protection', check: droppedProtection, on: { ...possession, preview: disposable, swarm: 'keep' } },
+  { name: 'database-overlap', check: overlappingServers, on: withoutPlan('refuse') },
+  { name: 'shared-replicas', check: unsharedReplicas, on: withoutPlan('keep') },
+  { name: 'database-replicas', check: replicasOfDatabase, on: withoutPlan('refuse') },
+  { name: 'declared-locations', check: droppedLocations, on: withoutPlan('keep') },
+  { name: 'guards', check: droppedGuards, on: possession },
+  { name: 'stripped-paths', check: strippedGuards, on: { ...possession, docker: 'refuse' } },
+  { name: 'closed-ports', check: openedPorts, on: { ...possession, docker: 'refuse' } },
   {
-    name: 'project-directories',
-    check: replacedDirectories,
-    on: { ...derived, ...returning, deploy: planningStep, docker: 'refuse' },
+    name: 'unknown-image',
+    check: portsOfUnknownImage,
+    on: { ...withoutPlan(readsNoImage), deploy: 'ask', preview: exempt('a preview publishes no port') },
   },
-  {
-    name: 'implicit-volumes',
-    check: droppedImplicitVolumes,
-    on: {
-      ...derived,
-      deploy: planningStep,
-      rollback: restoredSpec,
-      restore: restoredSpec,
-      docker: 'keep',
-      'docker-rollback': restoredSpec,
-    },
-  },
-  {
-    name: 'database-labels',
-    check: droppedDatabaseLabels,
-    on: { ...derived, ...returning, deploy: planningStep, docker: 'keep' },
-  },
-  {
-    name: 'protection',
-    check: droppedProtection,
-    on: { ...derived, ...returning, deploy: planningStep, docker: 'keep' },
-  },
-  {
-    name: 'database-overlap',
-    check: overlappingServers,
-    on: { ...derived, ...returning, deploy: planningStep, docker: 'refuse' },
-  },
-  {
-    name: 'shared-replicas',
-    check: unsharedReplicas,
-    on: { ...derived, ...returning, deploy: planningStep, docker: 'keep' },
-  },
-  {
-    name: 'database-replicas',
-    check: replicasOfDatabase,
-    on: { ...derived, ...returning, deploy: planningStep, docker: 'refuse' },
-  },
-  {
-    name: 'declared-locations',
-    check: droppedLocations,
-    on: { ...derived, ...returning, deploy: planningStep, docker: 'keep' },
-  },
-  {
-    name: 'route-bypass',
-    check: portsBypassingRoutes,
-    on: {
-      ...derived,
-      ...returning,
-      deploy: exempt('only the files show whether a port names the address 0.0.0.0, so their translation decides'),
-      docker: 'refuse',
-    },
-  },
+  { name: 'route-bypass', check: portsBypassingRoutes, on: withoutPlan('refuse') },
+  { name: 'rotations', check: undoneRotations, on: withoutPlan('keep') },
+  { name: 'newest-secrets', check: returningSecrets, on: { ...possession, deploy: 'ask', preview: disposable } },
+  { name: 'supplied-values', check: droppedValues, on: { ...withoutPlan('refuse'), swarm: asInSwarm } },
 ];

@@ -17,7 +17,7 @@ import { controlError } from '../../errors.ts';
 import { findDisconnection } from '../../replicas/state/index.ts';
 import { timeOfDay, type Write, type WriteContext, warningsAbout } from '../../runtime/write-context.ts';
 import { keepImplicitVolumes } from '../../volumes/records/index.ts';
-import { admit, describeKeptVolumes } from '../admission/index.ts';
+import { admit, describeKeptVolumes, dockerOriginOf } from '../admission/index.ts';
 import { requestedReplicas } from '../autoscale/index.ts';
 import { specToRestore } from '../update/index.ts';
 import { markClaims } from './claims.ts';
@@ -51,7 +51,7 @@ export function serviceCreation(view: View, request: ServiceRequest, context: Wr
   const validated = acceptServiceSpec({ ...request.spec, Name }, context.apiMinor);
   const spec = markClaims(withUserNamespace(acceptContainerLabels(validated)), request.permissions);
   checkPreviewExists(view, spec);
-  return admittedCreation(view, admit({ view, origin: 'docker', live: undefined, spec }), request, context);
+  return admittedCreation(view, admit({ view, origin: 'swarm', live: undefined, spec }), request, context);
 }
 
 /**
@@ -65,7 +65,12 @@ export function serviceUpdate(view: View, live: Service, request: ServiceRequest
   checkUpdatable(live, validated);
   const labeled = acceptContainerLabels(markClaims(validated, request.permissions, live.Spec), live.Spec);
   checkPreviewExists(view, labeled);
-  const admitted = admit({ view, origin: 'docker', live, spec: withUserNamespace(labeled, live.Spec) });
+  const admitted = admit({
+    view,
+    origin: dockerOriginOf(view, live),
+    live,
+    spec: withUserNamespace(labeled, live.Spec),
+  });
   const { spec } = admitted;
   const scaling = requestedReplicas(live, request.spec, spec, Date.parse(timeOfDay(view, context.now)));
   const write = admittedUpdate(view, live, admitted, { ...request, replicas: scaling?.replicas }, context);
@@ -87,7 +92,8 @@ export function serviceRollback(view: View, live: Service, now: Instant, findNet
   const spec = specToRestore(view, live);
   if (spec === undefined) throw controlError('service-no-previous-spec', { id: live.ID });
   checkPreviewExists(view, spec);
-  const write = admittedRollback(view, live, admit({ view, origin: 'docker-rollback', live, spec }), now, findNetwork);
+  const origin = `${dockerOriginOf(view, live)}-rollback` as const;
+  const write = admittedRollback(view, live, admit({ view, origin, live, spec }), now, findNetwork);
   const { PreviousSpec = spec } = live;
   const keepsRotation = !equalCanonical(spec, keepImplicitVolumes(view, PreviousSpec, live.Spec));
   const warnings = warningsAbout(write.name, {

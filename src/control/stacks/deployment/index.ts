@@ -68,6 +68,7 @@ export type { ReplacedPassword } from './plan/rollback/new-passwords.ts';
 export { canRollBack, defaultRollbackTarget, hasItsPayloads, hasWorked } from './plan/rollback/rollback-target.ts';
 export { type TagLookup, tagLookups } from './plan/specs/tag-lookups.ts';
 export { PLAN_STEPS, type PlanStep } from './plan/steps.ts';
+export { enforceOmissions } from './plan/submission/findings.ts';
 export {
   admitPreview,
   findKeptPayload,

@@ -6,6 +6,7 @@
  */
 
 import { existsSync, statSync } from 'node:fs';
+import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { formatBytes, formatList, messageOf, plural } from '../../../../base/index.ts';
 import { callApi, type DaemonAddress, fetchApi, responseError } from '../../../../client/index.ts';
@@ -110,6 +111,7 @@ export async function buildStack(
   );
   if (needed.length > 0) warnOfSharedCache(checkout, builder);
   for (const decision of needed) await checkSubmodules(checkout, decision);
+  for (const decision of needed) checkCopiedDotenv(checkout, decision);
 
   // An interrupt must not leave an exported image behind.
   const interrupted = new AbortController();
@@ -265,6 +267,19 @@ async function checkBuilds(cluster: DaemonAddress, builder: Builder, decisions: 
     report(
       "Warning: BuildKit accepts no memory limit, so this build can use all of the node's memory. For a limit, set DOCKER_BUILDKIT=0.",
     );
+}
+
+/** A build can copy the ignored `.env` of a developer into an image. A file that the running image was built with counts as chosen. */
+function checkCopiedDotenv(checkout: Checkout, { target, inputs }: Decision): void {
+  const records = target.services.map(({ spec }) => checkout.deployed.Record?.Builds?.[spec.Name ?? '']);
+  for (const [path, digest] of inputs?.context.ignored ?? []) {
+    const isChosen = records.some((record) => record?.IgnoredFiles?.[path] === digest);
+    if (!/(^|\/)\.env(\.[^/]+)?$/.test(path) || isChosen) continue;
+    const name = checkout.relative(join(target.build.context, path));
+    const message = `the build of ${keysOf(target)} can copy ${name}, which Git ignores, into the image; to leave it out, add it to .dockerignore`;
+    if (checkout.isPreview) checkout.warnings.add(message);
+    else checkout.omissions.set(`build:${name}`, message);
+  }
 }
 
 /** A clone has empty directories in the place of its submodules, and a builder copies those without an error. */

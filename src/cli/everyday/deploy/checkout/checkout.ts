@@ -1,13 +1,18 @@
 /** Compares a checkout with the running release. See docs/design/checkouts.md. */
+
 import { existsSync, type Stats, statSync } from 'node:fs';
+import { relative, sep } from 'node:path';
 import { formatList, messageOf, RucheError } from '../../../../base/index.ts';
 import { type CheckoutFlags, ProjectInputs, type ProjectLocation } from '../../../../compose/index.ts';
 import { type DeployedCheckout, describeSource, type Plan } from '../../../../contract/index.ts';
 import type { RevisionSource, StackRequest } from '../../../../model/index.ts';
 import { ExecError } from '../../../../os/index.ts';
+import { findInclusion, type Inclusion, identifyRepository } from './history.ts';
 import { Repository, resolveLinks } from './repository.ts';
 
 const BUILD_OUTPUT = /(^|\/)(dist|build|out|target|_site|\.next)\//;
+
+const SHORT_COMMIT_CHARACTERS = 7;
 
 type CheckoutLocation = Omit<ProjectLocation, 'implicitOverride'>;
 
@@ -24,17 +29,19 @@ export class Checkout extends ProjectInputs {
   /** The Compose file shows which umask and owner Git has given to the files of this checkout. */
   readonly #typicalFile: Stats;
   #source: RevisionSource | undefined;
-  /** Whether the commit is an ancestor of the running one. */
-  #isBehind = false;
+  /** Whether the commit has the changes of the running one. */
+  #inclusion: Inclusion = 'included';
+  readonly #isNamedByDirectory: boolean;
 
   private constructor(
-    { name, directory, composeFile }: CheckoutLocation,
+    { name, directory, composeFile, isNamedByDirectory }: CheckoutLocation,
     deployed: DeployedCheckout,
     repository: Repository | undefined,
     flags: CheckoutFlags,
   ) {
     super(name, directory, deployed, flags);
     this.repository = repository;
+    this.#isNamedByDirectory = isNamedByDirectory;
     this.#typicalFile = statSync(existsSync(composeFile) ? composeFile : directory);
   }
 
@@ -53,18 +60,44 @@ export class Checkout extends ProjectInputs {
     }
   }
 
+  override get hasPrivateFiles(): boolean {
+    return super.hasPrivateFiles || (this.repository !== undefined && !this.isPreview);
+  }
+
   /** Finds the commit, and compares it with the running one. A failure of Git only causes a warning. */
   async readSource(): Promise<void> {
-    const running = this.deployed.Source?.Commit;
     try {
       const source = await this.repository?.readSource();
       this.#source = source && this.hasUntrackedComposeFile ? { ...source, IsDirty: true } : source;
-      if (running !== undefined && this.#isOtherCommit())
-        this.#isBehind = (await this.repository?.precedes(running)) === true;
+      if (this.repository && source && !this.isPreview) await this.#compareHistory(this.repository);
     } catch (error) {
       if (!(error instanceof ExecError)) throw error;
       this.warnings.add(`The commit of this checkout is unknown: ${messageOf(error)}`);
     }
+  }
+
+  async #compareHistory({ root }: Repository): Promise<void> {
+    const { Source: running, Record: { Repository: earlier = {} } = {} } = this.deployed;
+    const [{ isOther, ...identity }, inclusion] = await Promise.all([
+      identifyRepository(root, earlier, running?.Commit),
+      running?.Commit && this.#isOtherCommit() ? findInclusion(root, running.Commit) : ('included' as const),
+    ]);
+    const Path = relative(root, resolveLinks(this.directory)).replaceAll(sep, '/') || '.';
+    this.origin = { ...this.origin, Repository: { ...identity, Path } };
+    this.#inclusion = inclusion;
+
+    if (this.#isNamedByDirectory && (isOther || (earlier.Path ?? Path) !== Path)) {
+      const source = isOther
+        ? `another repository${earlier.Remotes?.length ? ` (${earlier.Remotes[0]})` : ''}`
+        : `the folder ${earlier.Path}`;
+      const message = `the stack ${this.stack} was deployed from ${source}, and this project would replace it and get its data; for a stack of its own, add a top-level "name" to the Compose file`;
+      this.omissions.set(`project:${this.stack}`, message);
+    }
+    if (inclusion === 'left-out' && running?.Commit)
+      this.missingInputs.set(
+        `commit:${running.Commit.slice(0, SHORT_COMMIT_CHARACTERS)}`,
+        `this checkout leaves out the running commit ${describeSource(running)}, so it undoes that release`,
+      );
   }
 
   /** Marks the commit as modified if the checkout has changed since `readSource`, because a build may have read the change. */
@@ -108,10 +141,7 @@ export class Checkout extends ProjectInputs {
   }
 
   /** Returns the lines that a plan gets about this checkout. They name files and variables, but have no content. */
-  describe(
-    plan: Plan,
-    isVerbose = false,
-  ): { notes: string[]; warnings: string[]; risks: string[]; questions: string[] } {
+  describe(plan: Plan, isVerbose = false): { notes: string[]; warnings: string[]; risks: string[] } {
     const kept = [...this.kept].sort();
     const notes = [...this.notes];
     // A later release repeats the files only if the user may not know which ones apply.
@@ -125,8 +155,9 @@ export class Checkout extends ProjectInputs {
       warnings.push(
         `${formatList(built)} may be the output of an earlier build. Build it again, and add "--remove-untracked DIRECTORY" to drop old files.`,
       );
-    const undone = this.#isBehind && !plan.Unchanged ? this.deployed.Source : undefined;
-    const questions = undone ? [`deploys an ancestor of the running commit ${describeSource(undone)}`] : [];
-    return { notes, warnings, risks: this.risksOf(plan), questions };
+    const { Source: running } = this.deployed;
+    if (running !== undefined && this.#inclusion === 'unknown' && !plan.Unchanged)
+      notes.push(`This replaces the commit ${describeSource(running)}, which this clone cannot compare with its own.`);
+    return { notes, warnings, risks: this.risksOf(plan) };
   }
 }

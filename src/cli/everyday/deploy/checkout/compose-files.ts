@@ -59,3 +59,44 @@ export function recordProjectFiles(checkout: Checkout, { composeFiles, variableU
   checkout.hasSeveralComposeFiles = composeFiles.length > 1;
   checkout.hasUntrackedComposeFile = untracked.length > 0;
 }
+
+/**
+ * Notes each Compose file of the running revision that this deployment leaves out, as after a forgotten `-f`. A deleted file
+ * is given up. One that Git does not track may only be missing from this checkout.
+ *
+ * @param isPartial Whether other services stay as the earlier files have made them.
+ */
+export function compareComposeFiles(
+  checkout: Checkout,
+  { mainFiles, composeFiles }: Project,
+  isPartial: boolean,
+): void {
+  const { repository, deployed } = checkout;
+  const { ComposeFiles, Project: stored, Repository: origin } = deployed.Record ?? {};
+  // A revision of version 0.7 has its files only in its stored project, and the dashboard has made up those of a pasted one.
+  const earlier =
+    ComposeFiles ??
+    (stored?.IsPasted ? [] : (stored?.ComposeFiles?.map((Path) => ({ Path, IsUntracked: false })) ?? []));
+  const directory = (origin?.Path !== undefined && repository?.absolute(origin.Path)) || checkout.directory;
+  const used = new Set(composeFiles.map(resolveLinks));
+  const omitted = (checkout.isPreview ? [] : earlier)
+    .map(({ Path = '', IsUntracked }) => ({ path: posix.resolve(projectPath(directory), Path), IsUntracked }))
+    .filter(({ path, IsUntracked }) => !used.has(resolveLinks(path)) && (IsUntracked || existsSync(path)));
+  for (const { path } of omitted) {
+    const name = checkout.relative(path);
+    checkout.missingInputs.set(
+      `file:${name}`,
+      `the running revision has the Compose file ${name}, and this deployment leaves it out`,
+    );
+  }
+
+  // A file outside the repository, or the standard input, is often temporary.
+  const isUntracked = (path: string) =>
+    existsSync(path) && repository?.contains(resolveLinks(path)) && !checkout.tracks(path);
+  const files = [...mainFiles.map((path) => ({ path, IsUntracked: isUntracked(path) })), ...(isPartial ? omitted : [])];
+  const recorded = files.map(({ path, IsUntracked }) => ({
+    Path: checkout.relative(path),
+    ...(IsUntracked && { IsUntracked }),
+  }));
+  checkout.origin = { ...checkout.origin, ComposeFiles: recorded };
+}

@@ -14,13 +14,13 @@ const BRANCH_VARIABLES = ['GITHUB_HEAD_REF', 'GITHUB_REF_NAME', 'CI_COMMIT_REF_N
 
 /** The Git repository of a project, with its submodules. It knows which files every checkout of the commit has. */
 export class Repository {
-  readonly #root: string;
+  readonly root: string;
   /** The mode of each tracked file and of the directories above it, by absolute path. */
   readonly #modes = new Map<string, string>();
   readonly #emptySubmodules: string[] = [];
 
   private constructor(root: string) {
-    this.#root = root;
+    this.root = root;
   }
 
   /**
@@ -48,6 +48,15 @@ export class Repository {
     return this.#modes.has(path);
   }
 
+  contains(path: string): boolean {
+    return path.startsWith(this.root + sep);
+  }
+
+  /** Resolves a path from the top of the working tree. */
+  absolute(path: string): string {
+    return resolve(this.root, path);
+  }
+
   /** Reports whether a path is inside a submodule that has not been checked out. */
   isInEmptySubmodule(path: string): boolean {
     return this.#emptySubmodules.some((submodule) => path.startsWith(submodule + sep));
@@ -66,33 +75,27 @@ export class Repository {
 
   /** Returns those of some missing files that Git would ignore. Their parents must not be links. */
   async ignored(paths: readonly string[]): Promise<Set<string>> {
-    const inside = paths.map((path) => relative(this.#root, path)).filter((path) => !/^\.\.($|[\\/])/.test(path));
+    const inside = paths.map((path) => relative(this.root, path)).filter((path) => !/^\.\.($|[\\/])/.test(path));
     if (inside.length === 0) return new Set();
     // The prefix keeps Git from reading a leading colon as the magic of a pathspec.
     const input = inside.map((path) => `./${path}\0`).join('');
-    const result = await runGit(this.#root, 'check-ignore', ['--no-index', '--stdin', '-z'], input);
+    const result = await runGit(this.root, 'check-ignore', ['--no-index', '--stdin', '-z'], input);
     if (result.code !== 0 && result.code !== 1) throw new ExecError(['git', 'check-ignore'], describeExit(result));
     const matches = result.stdout.split('\0').filter(Boolean);
-    return new Set(matches.map((path) => resolve(this.#root, path)).filter((path) => !this.tracks(path)));
+    return new Set(matches.map((path) => resolve(this.root, path)).filter((path) => !this.tracks(path)));
   }
 
   /** Describes the commit that is checked out. Returns `undefined` before the first commit. */
   async readSource(): Promise<RevisionSource | undefined> {
     const options = ['--porcelain=v2', '--branch', '--untracked-files=no', '--no-renames'];
-    const lines = (await gitOutput(this.#root, 'status', options)).split('\n').filter(Boolean);
+    const lines = (await gitOutput(this.root, 'status', options)).split('\n').filter(Boolean);
     const header = (name: string) => lines.find((line) => line.startsWith(`# branch.${name} `))?.split(' ')[2];
     const Commit = header('oid') ?? '';
     if (!COMMIT_ID.test(Commit)) return undefined;
     const head = header('head');
     const Branch = head === '(detached)' ? BRANCH_VARIABLES.map((name) => process.env[name]).find(Boolean) : head;
-    const Subject = (await gitOutput(this.#root, 'log', ['-1', '--format=%s', Commit, '--'])).trim();
+    const Subject = (await gitOutput(this.root, 'log', ['-1', '--format=%s', Commit, '--'])).trim();
     return { Commit, Subject, ...(Branch && { Branch }), IsDirty: lines.some((line) => !line.startsWith('#')) };
-  }
-
-  /** Reports whether the history of a commit has the one that is checked out. It is false if the clone lacks that history. */
-  async precedes(commit: string): Promise<boolean> {
-    if (!COMMIT_ID.test(commit)) return false;
-    return (await runGit(this.#root, 'merge-base', ['--is-ancestor', 'HEAD', commit])).code === 0;
   }
 
   async #readIndex(root: string): Promise<void> {

@@ -43,7 +43,10 @@ export function planDeployment(
   inputs: PlanInputs,
   steps: readonly PlanStep[] = PLAN_STEPS,
 ): DeploymentPlan {
-  const proposed = withFindings(admitServices(propose(view, request, inputs, steps), request), inputs.findings ?? []);
+  const proposed = withFindings(
+    admitServices(propose(view, request, inputs, steps), request, inputs),
+    inputs.findings ?? [],
+  );
   const { submission, findings } = decideSubmission(proposed, request, inputs);
   const notes = [...findings, ...notesOfChecks(submission.checks)];
   const repeated = repeatedNotes(view.get('stack', stackId(proposed.stack)), notes);

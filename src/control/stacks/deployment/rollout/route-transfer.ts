@@ -2,6 +2,7 @@
  * Moves an address, which is a host name with a path, to its next service when that service is ready. One transaction
  * changes both services, so an address always has exactly one. See docs/design/ingress.md.
  */
+
 import type { Instant } from '../../../../base/index.ts';
 import {
   desiredReplicas,
@@ -20,7 +21,14 @@ import {
   stackId,
 } from '../../../../model/index.ts';
 import type { Change, Transaction, View } from '../../../../store/index.ts';
-import { routeHolder, routeOwners, withTransfer, workingTasks } from '../../../network/ingress/index.ts';
+import {
+  isLastingGuard,
+  routeHolder,
+  routeOwners,
+  withTransfer,
+  workingTasks,
+} from '../../../network/ingress/index.ts';
+import { isFinished, isOutdated } from '../../../replicas/tasks/index.ts';
 import type { Loop } from '../../../runtime/loop.ts';
 import { eachInSteps } from '../../../runtime/steps.ts';
 import { type Decision, settled, Worklist } from '../../../runtime/worklist.ts';
@@ -78,8 +86,11 @@ export function advanceTransfer(view: View, service: Service, now: Instant): Tra
   const goal = new TransferGoal(view, service, now);
   const withheld = new Set(RouteTransfer.Withheld.map(routeAddressKey));
   const holders = new Map<ServiceId, Service>();
+  const guarded = routeAddresses(RouteTransfer.Retained).filter((address) => isLastingGuard(service, address));
+  const lasting = new Set(guarded.length > 0 && hasOldTasks(view, service) ? guarded.map(routeAddressKey) : []);
   const Withheld: RouteAddress[] = [];
   for (const address of routeAddresses(httpRoutes(service.Spec.Labels))) {
+    if (lasting.has(routeAddressKey(address))) Withheld.push(address);
     const holder = withheld.has(routeAddressKey(address)) ? routeHolder(view, address) : undefined;
     if (holder === undefined || holder.service.ID === service.ID) continue;
     const { ID } = holder.service;
@@ -90,7 +101,10 @@ export function advanceTransfer(view: View, service: Service, now: Instant): Tra
         holders.set(ID, withoutAddress(holders.get(ID) ?? holder.service, address, kept));
     }
   }
-  const Retained = filterRouteAddresses(RouteTransfer.Retained, (address) => goal.mustRetain(address));
+  const Retained = filterRouteAddresses(
+    RouteTransfer.Retained,
+    (address) => lasting.has(routeAddressKey(address)) || goal.mustRetain(address),
+  );
   const updated = withTransfer(service, { Withheld, Retained });
   if (equalCanonical(updated.Internal.RouteTransfer, RouteTransfer)) return undefined;
   const written = [updated, ...holders.values()];
@@ -98,6 +112,14 @@ export function advanceTransfer(view: View, service: Service, now: Instant): Tra
     preconditions: written.map((object) => unchanged('service', object)),
     changes: written.map((object): Change => ({ kind: 'put', table: 'service', object })),
   };
+}
+
+/** A task on a node that is down does not count, because the proxies no longer use it. */
+function hasOldTasks(view: View, service: Service): boolean {
+  return [...view.tasksOfService(service.ID)].some((task) => {
+    const isReachable = view.get('node', task.NodeID ?? '')?.Status.State !== 'down';
+    return !isFinished(task) && isReachable && isOutdated(view, service, task);
+  });
 }
 
 /**

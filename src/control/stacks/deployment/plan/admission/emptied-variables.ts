@@ -1,5 +1,5 @@
 import { formatList, sanitizeLine } from '../../../../../base/index.ts';
-import type { ServiceSpec } from '../../../../../model/index.ts';
+import { environmentOf } from '../../../../services/admission/index.ts';
 import type { ServiceChange } from '../../revisions/compare.ts';
 
 /** Describes the environment variables that would lose their values, as when a checkout lacks its `.env` file. */
@@ -11,13 +11,4 @@ export function emptiedVariables(changes: readonly ServiceChange[]): string[] {
     const names = sanitizeLine(formatList(emptied.map(([key]) => key)));
     return `${name}: ${names} would become empty, although the running service has a value`;
   });
-}
-
-function environmentOf(spec: ServiceSpec | undefined): Map<string, string> {
-  const variables = new Map<string, string>();
-  for (const entry of spec?.TaskTemplate?.ContainerSpec?.Env ?? []) {
-    const [name = ''] = entry.split('=', 1);
-    variables.set(name, entry.slice(name.length + 1));
-  }
-  return variables;
 }

@@ -10,14 +10,13 @@ import { connectionFindings } from '../placement/connections.ts';
 import { engineNameRefusals } from '../placement/engine-names.ts';
 import type { ProposedRevision } from '../proposed-revision.ts';
 import { convertedDataWarnings, missingImageRefusals, repeatedRunQuestions } from '../rollback/rollback-warnings.ts';
-import { databasePortRefusals } from '../specs/database-ports.ts';
 import { volumeOptionRefusals } from '../volumes/changed-options.ts';
 import { copiedPasswordRefusals } from '../volumes/copied-passwords.ts';
 import { hostnameQuestions } from '../volumes/databases.ts';
 import { findUnusableData } from '../volumes/existing-volumes.ts';
 import { describeFailoverGaps } from '../volumes/failover-gaps.ts';
 import { hiddenFileQuestions } from '../volumes/hidden-files.ts';
-import { describeLostProtections, dumpChoiceRefusals, protectionFindings } from '../volumes/protection.ts';
+import { describeSplitGroups, dumpChoiceRefusals, protectionFindings } from '../volumes/protection.ts';
 import { secondWriterFindings } from '../volumes/second-writers.ts';
 import { returningCopyQuestions } from '../volumes/written-files.ts';
 import { emptiedVariables } from './emptied-variables.ts';
@@ -42,12 +41,21 @@ interface RevisionRule {
 
 const noServices = exempt('a removal leaves no service');
 const passedEarlier = exempt('the files passed this rule when they were deployed, and it must not block a way back');
+const newRevision = exempt('a deployment returns to no earlier revision');
 const sealedCopy = exempt('a clone copies services that have passed this rule');
 
-const always: Answers = { deploy: 'apply', rollback: 'apply', restore: 'apply', clone: 'apply', removal: 'apply' };
+const always: Answers = {
+  deploy: 'apply',
+  preview: 'apply',
+  rollback: 'apply',
+  restore: 'apply',
+  clone: 'apply',
+  removal: 'apply',
+};
 
 const newFiles: Answers = {
   deploy: 'apply',
+  preview: 'apply',
   rollback: passedEarlier,
   restore: passedEarlier,
   clone: sealedCopy,
@@ -55,7 +63,8 @@ const newFiles: Answers = {
 };
 
 const earlierRevisions: Answers = {
-  deploy: exempt('a deployment returns to no earlier revision'),
+  deploy: newRevision,
+  preview: newRevision,
   rollback: 'apply',
   restore: 'apply',
   clone: sealedCopy,
@@ -77,12 +86,6 @@ const REVISION_RULES: readonly RevisionRule[] = [
   { name: 'connections', on: newFiles, check: ({ proposed }) => connectionFindings(proposed) },
   { name: 'volume-options', on: newFiles, check: ({ proposed }) => volumeOptionRefusals(proposed) },
   { name: 'engine-names', on: newFiles, check: ({ proposed }) => engineNameRefusals(proposed) },
-  {
-    name: 'database-ports',
-    on: newFiles,
-    check: ({ proposed, request, inputs }) =>
-      request.kind === 'deploy' ? databasePortRefusals(proposed, request, inputs.volumes?.images) : [],
-  },
   { name: 'ipv6-clients', on: newFiles, check: ({ proposed }) => ipv6Findings(proposed) },
   {
     name: 'unprotected-data',
@@ -134,7 +137,7 @@ function dataQuestions({ proposed: { view, stack }, changes, upgrades }: Revisio
     'data-left-behind': dataLeftBehind(view, stack, changes, upgrades),
     'data-at-risk': [
       ...dataAtRisk(view, changes),
-      ...describeLostProtections(changes),
+      ...describeSplitGroups(changes),
       ...describeFailoverGaps(view, changes),
     ],
   });

@@ -4,19 +4,15 @@
  *
  * A group is a set of services that must run on one node, with their volumes there.
  */
+
 import { compareText, formatList, trueFirst } from '../../../../../base/index.ts';
 import {
   archivedMounts,
-  commandOf,
   type DataUpgrade,
-  databaseMountOf,
-  databaseOf,
   dataMounts,
   dataNameOf,
   desiredReplicas,
   equalCanonical,
-  findDataObstacle,
-  formatServer,
   hasBackupSchedule,
   hasDump,
   hasRequiredData,
@@ -30,17 +26,14 @@ import {
   matchesConstraints,
   parseConstraints,
   projectDirectories,
-  type Remedy,
   type RevisionService,
   type Service,
   type ServiceSpec,
-  STACK_LABEL,
   type StackVolumeLocation,
   type StoredStack,
   serviceModeKind,
   snapshotMounts,
   type Task,
-  VOLUME_NAME,
   type VolumeRecord,
   withAutoscaledReplicas,
 } from '../../../../../model/index.ts';
@@ -48,14 +41,8 @@ import type { View } from '../../../../../store/index.ts';
 import { staysCompleted } from '../../../../replicas/state/index.ts';
 import { isLive, mayRunGlobal, slotKeyOf } from '../../../../replicas/tasks/index.ts';
 import { StagedView } from '../../../../runtime/staged-view.ts';
-import {
-  implicitMounts,
-  isLeftBehind,
-  locateReplica,
-  mayHaveData,
-  mountsOf,
-  targetOf,
-} from '../../../../volumes/records/index.ts';
+import { describeReplacement, hasSameData, sourceOf } from '../../../../services/admission/index.ts';
+import { implicitMounts, locateReplica, mountsOf, targetOf } from '../../../../volumes/records/index.ts';
 import { matches, type ServiceChange } from '../../revisions/compare.ts';
 import { declaredServices } from '../../revisions/declared-specs.ts';
 import { contentOf, latestRecord, nameOfSpec, servicesOfStack } from '../../revisions/lookup.ts';
@@ -136,10 +123,8 @@ export function dataLeftBehind(
       const copies = locations.filter(({ Name }) => Name === dataNameOf(mount));
       const data = sourceOf(mount) + onNodes(copies);
       const successor = next.find((other) => targetOf(other) === targetOf(mount));
-      if (successor !== undefined && sourceOf(successor) !== sourceOf(mount))
-        return `${name}: ${mount.Target} changes from ${data} to ${describeSuccessor(view, stack, change, mount, successor, copies)}`;
-      if (successor !== undefined && !hasSameData(successor, mount))
-        return `${name}: ${mount.Target} changes to another directory of ${data}, and the data is not copied`;
+      if (desired !== undefined && successor !== undefined && !hasSameData(successor, mount))
+        return `${name}: ${describeReplacement(view, { live: live.Spec, spec: desired.Spec, mount, successor })}`;
       const isNewTarget = (other: Mount) => !mountsOf(live.Spec).some((old) => targetOf(old) === targetOf(other));
       const moved = next.find((other) => hasSameData(other, mount) && isNewTarget(other));
       if (successor === undefined && moved !== undefined && copies.length > 0)
@@ -151,70 +136,6 @@ export function dataLeftBehind(
     });
   });
   return [...unmounted, ...changes.flatMap((change) => scaledDownData(change, changes, locations))];
-}
-
-function hasSameData(a: Mount, b: Mount): boolean {
-  return sourceOf(a) === sourceOf(b) && a.VolumeOptions?.Subpath === b.VolumeOptions?.Subpath;
-}
-
-/** Says what a path has after its mount has changed, and how the user can take the data along. */
-function describeSuccessor(
-  view: View,
-  stack: string,
-  { name, live, desired }: ServiceChange,
-  old: Mount,
-  successor: Mount,
-  copies: readonly StackVolumeLocation[],
-): string {
-  const records = [...view.find('volumeRecord', 'volume', dataNameOf(successor))].filter(
-    (record) => mayHaveData(view, record) && !isLeftBehind(record),
-  );
-  const existing = `${sourceOf(successor)}${onNodes(records)}`;
-  // An import or a restore clears `Released`. Otherwise, the data may be what an empty database has left in an earlier attempt.
-  const isPreparedOrInUse = records.some(({ Claims, Released }) => Claims.length > 0 || Released === undefined);
-  if (isPreparedOrInUse) return `the data that is already in ${existing}`;
-  const outcome =
-    records.length > 0 ? `the older data in ${existing}` : `${sourceOf(successor)}, and the data is not copied`;
-  const [before, after] = [databaseOf(live?.Spec ?? {}), databaseOf(desired?.Spec ?? {})];
-  if (before && after && old === databaseMountOf(live?.Spec ?? {}) && findDataObstacle(after, before)) {
-    const stop = commandOf({ Kind: 'scale-to-zero', Service: name });
-    const dump = commandOf({ Kind: 'dump-database', Service: name });
-    return `${outcome}; ${formatServer(after)} cannot open those files, so first run "${stop}" and "${dump}", and then restore that dump`;
-  }
-  const commands = copyCommands(stack, old, successor, copies, records.length === 0);
-  const purpose = records.length > 0 ? 'only to replace that with the current data' : 'to take it along';
-  return commands === undefined ? outcome : `${outcome}; ${purpose}, first run: ${commands}`;
-}
-
-/**
- * Returns the commands that copy one volume into another, if both are whole volumes on one node. They stop the writers first,
- * and the deployment starts them again.
- */
-function copyCommands(
-  stack: string,
-  old: Mount,
-  successor: Mount,
-  copies: readonly StackVolumeLocation[],
-  isNew: boolean,
-): string | undefined {
-  const isWholeVolume = ({ Type, Source = '', VolumeOptions: { Subpath, DriverConfig } = {} }: Mount) =>
-    Type === 'volume' &&
-    VOLUME_NAME.test(Source) &&
-    !Subpath &&
-    !DriverConfig?.Options &&
-    (DriverConfig?.Name ?? 'local') === 'local';
-  const [copy] = copies;
-  if (copy === undefined || copies.some(({ NodeID }) => NodeID !== copy.NodeID)) return undefined;
-  if (!isWholeVolume(old) || !isWholeVolume(successor)) return undefined;
-  const writers = [...new Set(copies.flatMap(({ Service, Slot }) => (Slot > 0 && Service ? Service : [])))];
-  const [From, Volume] = [old.Source ?? '', successor.Source ?? ''];
-  const isOwned = isNew && successor.VolumeOptions?.Labels?.[STACK_LABEL] === stack;
-  const steps: Remedy[] = [
-    { Kind: 'export-volume', Volume: From },
-    { Kind: 'import-volume', Volume, From, Node: copy.Hostname, ...(isOwned && { Stack: stack }) },
-  ];
-  if (writers.length > 0) steps.unshift({ Kind: 'stop-services', Services: writers.sort() });
-  return steps.map(commandOf).join(' && ');
 }
 
 /**
@@ -280,13 +201,6 @@ export function plannedRecords(view: View, { action, live, desired }: ServiceCha
 function writableMounts(spec: ServiceSpec | undefined): Mount[] {
   const mounts = spec?.TaskTemplate?.ContainerSpec?.Mounts ?? [];
   return mounts.filter(({ Type, Source, ReadOnly }) => (Type === 'volume' || Type === 'bind') && Source && !ReadOnly);
-}
-
-function sourceOf(mount: Mount): string {
-  const { Type, Source } = mount;
-  if (Type === 'bind') return `the host path ${dataNameOf(mount)}`;
-  if (Type !== 'volume') return `a ${Type} mount`;
-  return Source ? `the volume ${Source}` : 'an anonymous volume';
 }
 
 /**

@@ -3,7 +3,7 @@ import { fnv1a64 } from '../../../../../base/index.ts';
 import type { StoredStack } from '../../../../../model/index.ts';
 import { controlError } from '../../../../errors.ts';
 import { type Finding, findingsAbout } from '../../../../runtime/write-context.ts';
-import { listRefusals } from '../../../../services/admission/index.ts';
+import { listRefusals, withOption } from '../../../../services/admission/index.ts';
 import { latestRecord } from '../../revisions/lookup.ts';
 
 /** Further notes are repeated in every plan, because a deployment rewrites its stack at every step. */
@@ -20,17 +20,33 @@ const INCIDENT_CODES: ReadonlySet<Finding['code']> = new Set([
 ]);
 
 /**
- * Throws all refusals in one error, so that one edit of the file can end them.
+ * Throws all refusals in one error, so that one edit of the file can end them. It also has the omissions, and what a
+ * rollback keeps, because that may be the cause of a refusal.
  *
  * @throws {RucheError} `stack-conflict`
  */
 export function enforceRefusals(findings: readonly Finding[]): void {
-  const refusals = findings.filter(({ severity }) => severity === 'refusal');
-  if (refusals.length > 0) throw controlError('stack-conflict', { reason: listRefusals(refusals, 'the plan') });
+  if (findings.some(({ severity }) => severity === 'refusal')) throw refusalOf(findings);
 }
 
-function isLastingNote({ severity, code }: Finding): boolean {
-  return severity === 'note' && !INCIDENT_CODES.has(code);
+/**
+ * Throws unless the user has accepted all that a plan gives up. A dry run lists those omissions instead, so that a person can answer.
+ *
+ * @throws {RucheError} `stack-conflict`
+ */
+export function enforceOmissions(findings: readonly Finding[]): void {
+  if (findings.some(({ severity }) => severity === 'omission')) throw refusalOf(findings);
+}
+
+function refusalOf(findings: readonly Finding[]) {
+  const obstacles = findings.filter(({ severity }) => severity === 'refusal' || severity === 'omission');
+  const kept = findings.filter(({ severity, accept }) => severity === 'note' && accept !== undefined);
+  const lines = [listRefusals(obstacles, 'the plan'), ...kept.map(withOption)];
+  return controlError('stack-conflict', { reason: lines.join('\n  ') });
+}
+
+function isLastingNote({ severity, code, accept }: Finding): boolean {
+  return severity === 'note' && accept === undefined && !INCIDENT_CODES.has(code);
 }
 
 /** Returns the checks of a release as notes. A plan lists them with their services, but they are remembered like other notes. */

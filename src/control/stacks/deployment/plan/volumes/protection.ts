@@ -7,7 +7,6 @@ import {
   dataNameOf,
   declinesGroup,
   describeDumpChoice,
-  describeLostProtection,
   describeProtectionGaps,
   findGroupObstacles,
   findUnprotectedData,
@@ -34,7 +33,6 @@ import { putIfUnchanged } from '../../../../runtime/writes.ts';
 import { hostnameOfData, isOnClaimingNode } from '../../../../volumes/records/index.ts';
 import type { ServiceChange } from '../../revisions/compare.ts';
 import { nameOfSpec, servicesOfStack } from '../../revisions/lookup.ts';
-import { predecessorsOf } from '../../revisions/volume-handover.ts';
 import { constraintsOf, GroupBuilder } from '../placement/group-builder.ts';
 import type { Need } from '../placement/single-host-needs.ts';
 import { type DataMove, type ProposedRevision, withFindings } from '../proposed-revision.ts';
@@ -85,20 +83,8 @@ function volumesSavedByServices(specs: readonly ServiceSpec[]): Set<string> {
   return new Set(saving.flatMap(potentialDataMounts).map(dataNameOf));
 }
 
-/** Lists the services whose protection ends, as when a file has lost its `x-ruche`, or a rollback returns to the time before it. */
-export function describeLostProtections(changes: readonly ServiceChange[]): string[] {
-  const lost = changes.flatMap((change) => {
-    const { desired } = change;
-    if (desired === undefined) return [];
-    // A renamed service is a new one that takes over the volumes of another.
-    const owners = [change, ...predecessorsOf(change, changes)].flatMap(({ live }) => live?.Spec ?? []);
-    return owners.flatMap((owner) => describeLostProtection(owner, desired.Spec) ?? []);
-  });
-  return [...new Set(lost), ...describeSplitGroups(changes)];
-}
-
 /** Lists the groups whose members keep their protection, but no longer share it, as when one of them gets a constraint. */
-function describeSplitGroups(changes: readonly ServiceChange[]): string[] {
+export function describeSplitGroups(changes: readonly ServiceChange[]): string[] {
   const before = findProtectedGroups(changes.flatMap(({ live }) => live?.Spec ?? []));
   const after = findProtectedGroups(changes.flatMap(({ desired }) => desired?.Spec ?? []));
   return before.flatMap((members) => {

@@ -1,0 +1,8 @@
+/** Something that a decision needs from outside the store. What could not be examined is unknown, and not absent. */
+export type Fact<T> =
+  | { readonly state: 'known'; readonly value: T }
+  /** The cause is a clause, such as `its image could not be read`. */
+  | { readonly state: 'unknown'; readonly cause: string };
+
+export const known = <T>(value: T): Fact<T> => ({ state: 'known', value });
+export const unknown = (cause: string): Fact<never> => ({ state: 'unknown', cause });
