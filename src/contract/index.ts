@@ -214,3 +214,4 @@ export {
   usersOf,
   withoutSharedData,
 } from './wording/volumes.ts';
+export type { TrashedPayload } from './trashed-payloads.ts';

@@ -1,3 +1,4 @@
+import { trashedPayloadOperations } from './trashed-payloads.ts';
 import type { Static, TSchema } from 'typebox';
 import { accessOperations } from './access.ts';
 import { auditOperations } from './audit.ts';
@@ -28,6 +29,7 @@ export const operations = {
   ...logOperations,
   ...notificationOperations,
   ...rotationOperations,
+  ...trashedPayloadOperations,
   ...runOperations,
   ...stackOperations,
   ...stackOperationEndpoints,

@@ -207,7 +207,7 @@ export const controlError = defineErrors({
     kind: 'conflict',
     rpc: 'AlreadyExists',
     message: ({ object, name }: { object: string; name: string }) =>
-      `${object} ${name} has been removed, but its stack keeps that name with the content of a rotation; use another name`,
+      `${object} ${name} has been removed, but its stack or its rotation still needs it; use another name`,
   },
   'payload-name-taken': {
     kind: 'conflict',

@@ -430,6 +430,10 @@ export {
   type ReplacedPassword,
   type RotationScope,
   recordsWrittenBy,
+  payloadRestore,
+  type RemovedPayload,
+  removedPayloads,
+  requestedPayloadCreation,
   requestedPayloadRemoval,
   requireRecord,
   requireStack,
@@ -476,6 +480,7 @@ export { findHold } from './volumes/holds/index.ts';
 export {
   activeOperations,
   allTrashedStacks,
+  expiryOf,
   canRebuild,
   canSnapshot,
   changedOperation,

@@ -134,6 +134,8 @@ const v1Rules: { readonly [E in V1Endpoint]?: V1Rule<E> } = {
   'GET /nodes/{id}/drain-preview': anyUser,
   'GET /status': read.status,
   'GET /stacks': stack.list,
+  'GET /trashed-payloads': adminOnly,
+  'POST /trashed-payloads/{id}/restore': adminOnly,
   'GET /trashed-stacks': stack.listTrashed,
   'POST /stacks/{name}/previews': adminOnly,
   'GET /usage': read.clusterUsage,

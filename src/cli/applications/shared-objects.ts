@@ -1,4 +1,5 @@
 /** Creates, lists and removes the secrets, configs and networks that a Compose file marks as external. */
+import { type TrashedPayload, v1 } from '../../contract/index.ts';
 import type { Command } from 'commander';
 import { fetchApi } from '../../client/index.ts';
 import { maxPayloadBytes, type PayloadKind, STACK_LABEL } from '../../model/index.ts';
@@ -30,7 +31,7 @@ interface Summary {
   readonly CreatedAt: string;
 }
 
-/** Registers `create`, `ls` and `rm` below `ruche secret` or `ruche config`. */
+/** Registers `create`, `ls`, `rm` and `restore` below `ruche secret` or `ruche config`. */
 export function registerPayloadCommands(parent: Command, kind: PayloadKind): void {
   withConnection(parent.command('create'))
     .description(`Create a ${kind}, which Compose files can use with "external: true"`)
@@ -45,6 +46,34 @@ export function registerPayloadCommands(parent: Command, kind: PayloadKind): voi
       printPlain(`Created the ${kind} ${Name}.`);
     });
   registerListAndRemove(parent, kind);
+  withConnection(parent.command('restore'))
+    .description(`Bring back a removed ${kind} from the trash`)
+    .argument('<name>', `Name or ID of the ${kind}. A name stands for the last one that was removed`)
+    .action(async (name: string, flags: ConnectionOptions) => {
+      const found = (await listTrash(kind, flags)).findLast(({ Name, ID }) => Name === name || ID === name);
+      if (found === undefined) throw applicationCliError('object-unknown', { kind: `removed ${kind}`, name });
+      await fetchApi(await resolveDaemon(flags), v1('POST /trashed-payloads/{id}/restore', { id: found.ID }));
+      printPlain(`Restored the ${kind} ${found.Name}.`);
+    });
+}
+
+async function listTrash(kind: Kind, flags: ConnectionOptions): Promise<TrashedPayload[]> {
+  const removed = await fetchApi(await resolveDaemon(flags), v1('GET /trashed-payloads'));
+  return removed.filter(({ Kind }) => Kind === kind);
+}
+
+async function printTrash(kind: Kind, flags: ConnectionOptions & ListFlags): Promise<void> {
+  const removed = await listTrash(kind, flags);
+  if (flags.json) return printJson(removed);
+  if (flags.quiet) return printPlain(...removed.map(({ Name }) => Name));
+  const rows = removed.map(({ ID, Name, Stack = '', RemovedAt, ExpiresAt }) => [
+    ID,
+    Name,
+    Stack,
+    formatUtcTime(RemovedAt),
+    ExpiresAt === undefined ? 'when no longer needed' : formatUtcTime(ExpiresAt),
+  ]);
+  printTable(['ID', 'NAME', 'STACK', 'REMOVED', 'EXPIRES'], rows);
 }
 
 /** Reads the content of a secret or a config from a file, or from the standard input for `-`. */
@@ -68,11 +97,12 @@ export function registerNetworks(program: Command): Command {
 }
 
 function registerListAndRemove(parent: Command, kind: Kind): void {
-  withConnection(parent.command('ls'))
-    .description(`List the ${kind}s of the cluster`)
-    .option('--json', 'Print the result as JSON')
+  const ls = withConnection(parent.command('ls')).description(`List the ${kind}s of the cluster`);
+  if (kind !== 'network') ls.option('--trash', `List the removed ${kind}s that can be restored`);
+  ls.option('--json', 'Print the result as JSON')
     .addOption(quietOption())
-    .action(async (flags: ConnectionOptions & ListFlags) => {
+    .action(async (flags: ConnectionOptions & ListFlags & { readonly trash?: true }) => {
+      if (flags.trash) return printTrash(kind, flags);
       const objects = await list(kind, flags);
       if (flags.json) return printJson(objects);
       if (flags.quiet) return printPlain(...objects.map(({ Name }) => Name));

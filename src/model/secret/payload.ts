@@ -15,7 +15,7 @@ export interface PayloadInternal extends InternalMeta {
   readonly VersionOf?: string;
   readonly Rotation?: Rotation;
   /**
-   * Set if a client has removed this rotated version, but its stack may still need it. Clients no longer see it, until a
+   * Set if a client has removed this version, but its stack or its rotation still needs it. Clients no longer see it, until a
    * deployment or a rollback of that stack uses it again.
    */
   readonly IsHidden?: true;

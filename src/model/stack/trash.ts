@@ -35,7 +35,7 @@ export type TrashedItem =
 export interface TrashedObject extends Meta {
   readonly ID: string;
   readonly Spec: {
-    /** It is absent for `removedRecords`. */
+    /** It is absent for `removedRecords`, and for a secret or config that was removed by itself. */
     readonly Stack?: string;
     /** The time of day at which the removal started. It is the same for all objects of one removal. */
     readonly RemovedAt: Timestamp;

@@ -1,4 +1,4 @@
-import { controlError, payloadCreation, payloadUpdate, requestedPayloadRemoval } from '../../../control/index.ts';
+import { controlError, payloadUpdate, requestedPayloadCreation, requestedPayloadRemoval } from '../../../control/index.ts';
 import {
   type Config,
   configSpecSchema,
@@ -55,10 +55,14 @@ async function inspectData(ports: ApiPorts, exchange: Exchange, table: PayloadKi
 
 async function createData(ports: ApiPorts, exchange: Exchange, table: PayloadKind): Promise<ApiResponse> {
   const requested = await readSpec(exchange, table);
-  const { id } = await commitWrite(ports, exchange, `the ${table}`, (view, context) =>
-    payloadCreation(view, table, requested, context),
-  );
-  return json({ ID: id }, 201);
+  for (let isFinal = false; ; ) {
+    const { id } = await commitWrite(ports, exchange, `the ${table}`, (view, context) => {
+      const write = requestedPayloadCreation(view, table, requested, context);
+      isFinal = write.isFinal;
+      return write;
+    });
+    if (isFinal) return json({ ID: id }, 201);
+  }
 }
 
 async function updateData(ports: ApiPorts, exchange: Exchange, table: PayloadKind): Promise<ApiResponse> {
@@ -75,8 +79,8 @@ async function updateData(ports: ApiPorts, exchange: Exchange, table: PayloadKin
 }
 
 async function deleteData(ports: ApiPorts, exchange: Exchange, table: PayloadKind): Promise<ApiResponse> {
-  await commit(ports.swarm, exchange.signal, `the ${table}`, (view) =>
-    requestedPayloadRemoval(view, table, requireVisible(table, findSubject(view, table, exchange), exchange)),
+  await commit(ports.swarm, exchange.signal, `the ${table}`, (view, now) =>
+    requestedPayloadRemoval(view, table, requireVisible(table, findSubject(view, table, exchange), exchange), now),
   );
   return empty(204);
 }

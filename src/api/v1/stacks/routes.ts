@@ -1,3 +1,4 @@
+import { listTrashedPayloads, restorePayload } from './trashed-payloads.ts';
 import { assert, waitUntil } from '../../../base/index.ts';
 import { type DeploymentStatus, MAX_DEPLOYMENT_WAIT_MS, type RequestOf } from '../../../contract/index.ts';
 import {
@@ -96,6 +97,8 @@ export function stackHandlers(ports: ApiPorts) {
     'POST /stacks/{name}/deploy': (exchange, body) => deploy(ports, submit, exchange, body).then(json),
     'POST /stacks/{name}/rollback': (exchange, body) => rollBack(submit, exchange, body).then(json),
     'GET /trashed-stacks': async (exchange) => json(listTrashedStacks(await viewOf(exchange))),
+    'GET /trashed-payloads': async (exchange) => json(listTrashedPayloads(await viewOf(exchange))),
+    'POST /trashed-payloads/{id}/restore': (exchange) => restorePayload(ports, exchange).then(json),
     'POST /stacks/{name}/restore': (exchange, body) => restoreStack(ports, submit, exchange, body).then(json),
     'POST /stacks/{name}/cancel': (exchange) => cancel(ports, exchange).then(json),
     'DELETE /stacks/{name}': (exchange) => remove(ports, submit, exchange).then(json),

@@ -95,7 +95,7 @@ export type { AnonymousData, ImagePaths } from './plan/volumes/implicit-volumes.
 export { calleesInStack } from './revisions/callees.ts';
 export { asRevisionService, compareStack, matchesRevision, type ServiceChange } from './revisions/compare.ts';
 export { allDeployments, latestOperations, operationsInProgress, putDeployment } from './revisions/deployments.ts';
-export { requestedPayloadRemoval } from './revisions/hidden-payloads.ts';
+export { payloadRestore, type RemovedPayload, removedPayloads, requestedPayloadCreation, requestedPayloadRemoval } from './revisions/removed-payloads.ts';
 export { liveContent, reusableCredentials } from './revisions/live-content.ts';
 export {
   baseRevision,

@@ -4,6 +4,7 @@
  * A volume record is the entry in the cluster's store that tracks which node has the current data of a volume.
  */
 
+import { potentialDataMounts } from '../../../model/index.ts';
 import { formatList } from '../../../base/index.ts';
 import {
   advise,
@@ -165,7 +166,9 @@ export function volumesRemovedLater(
  */
 export function keptVolumeWarnings(view: View, removal: TrashedStack, restored: readonly BackupSnapshot[]): Warning[] {
   const hasKeptVolumes = itemsOf(removal, 'revision').length > 0 && trashedRecordsOf(removal).length === 0;
-  if (!hasKeptVolumes) return purgedVolumeWarnings(view, removal, restored);
+  const services = itemsOf(removal, 'revision').flatMap(({ Content }) => Content.Services);
+  const hasMounts = services.some(({ Spec }) => potentialDataMounts(Spec).length > 0);
+  if (!hasKeptVolumes || !hasMounts) return purgedVolumeWarnings(view, removal, restored);
   const warn = (reason: string) => [
     warning('data-not-restored', removal.name, `that removal left the volumes in place, ${reason}`),
   ];

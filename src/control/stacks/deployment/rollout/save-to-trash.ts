@@ -26,7 +26,7 @@ const LARGE_CHARACTERS = 100_000;
 
 /**
  * Copies some of what a removal is about to delete into the trash. The copies are complete once it adds nothing to an
- * empty batch. A stack without data keeps only its variables there, and a preview keeps nothing.
+ * empty batch. A preview keeps nothing there.
  *
  * @param forgotten The records that the removal deletes. It is undefined if the volumes and the variables stay.
  */
@@ -40,10 +40,8 @@ export function saveToTrash(
   if (stack.Preview !== undefined) return;
   const { Name } = stack.Spec;
   const RemovedAt = latestRecord(stack).CreatedAt;
-  // The volumes that an earlier removal has left in place may be in the trash by now.
-  const hasData = stackVolumeLocations(view, Name).length > 0 || wasRemovedBefore(stack);
   const items = [
-    ...(hasData ? releaseItems(view, stack) : []),
+    ...releaseItems(view, stack),
     ...(forgotten === undefined ? [] : dataItems(view, Name, forgotten)),
   ];
   for (const Item of items) {
@@ -58,24 +56,24 @@ export function saveToTrash(
 
 /** Returns the revision that ran before the removal, and the secrets and configs of the stack. */
 function releaseItems(view: View, stack: StoredStack): StackItem[] {
-  const { Spec, TracksDataSince, JobResults } = stack;
+  const { Name } = stack.Spec;
+  return [
+    ...(continuesRemoval(view, stack) ? [] : revisionItems(view, stack)),
+    ...Array.from(view.find('secret', 'stack', Name), (secret) => ({ Kind: 'secret', Object: secret }) as const),
+    ...Array.from(view.find('config', 'stack', Name), (config) => ({ Kind: 'config', Object: config }) as const),
+  ];
+}
+
+/** A stack that only the docker CLI has written has no revision. */
+function revisionItems(view: View, stack: StoredStack): StackItem[] {
+  const { TracksDataSince, JobResults } = stack;
   const record = lastRunningRecord(stack);
   if (record === undefined) return [];
   // Drop the fields that refer to other revisions and to snapshots, because those are not restored with this revision.
   const { RollbackTo: _fallback, Snapshots: _snapshots, ...Record } = record;
   const Content = contentOf(view, stack, record.Number);
-  const revision = {
-    Kind: 'revision',
-    Record,
-    Content,
-    ...(TracksDataSince !== undefined && { TracksDataSince }),
-    ...(JobResults && { JobResults }),
-  } as const;
-  return [
-    ...(continuesRemoval(view, stack) ? [] : [revision]),
-    ...Array.from(view.find('secret', 'stack', Spec.Name), (secret) => ({ Kind: 'secret', Object: secret }) as const),
-    ...Array.from(view.find('config', 'stack', Spec.Name), (config) => ({ Kind: 'config', Object: config }) as const),
-  ];
+  const optional = { ...(TracksDataSince !== undefined && { TracksDataSince }), ...(JobResults && { JobResults }) };
+  return [{ Kind: 'revision', Record, Content, ...optional }];
 }
 
 function wasRemovedBefore({ History }: StoredStack): boolean {

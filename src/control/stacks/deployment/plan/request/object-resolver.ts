@@ -22,7 +22,7 @@ import { warningsAbout } from '../../../../runtime/write-context.ts';
 import { isReplaced, type Payload, payloadsOf, successorOf } from '../../../../services/rotated/index.ts';
 import { acceptSwarmNetwork, findNetworkExact, networkCreation } from '../../../../services/writes/index.ts';
 import { about, invalidStack } from '../../revisions/errors.ts';
-import { payloadReturn } from '../../revisions/hidden-payloads.ts';
+import { payloadReturn } from '../../revisions/removed-payloads.ts';
 import { describeNetwork } from '../../revisions/live-content.ts';
 import { baseRevision, servicesOfStack, stackOfSpec } from '../../revisions/lookup.ts';
 import { chooseVersion, versionsByName } from '../../revisions/payload-versions.ts';
