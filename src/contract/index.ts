@@ -147,6 +147,7 @@ export {
   type StackSummary,
   type TrashedStackInfo,
 } from './stacks.ts';
+export type { TrashedPayload } from './trashed-payloads.ts';
 export {
   type BackupStatus,
   type ClusterVolumes,
@@ -214,4 +215,3 @@ export {
   usersOf,
   withoutSharedData,
 } from './wording/volumes.ts';
-export type { TrashedPayload } from './trashed-payloads.ts';

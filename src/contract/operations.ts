@@ -1,4 +1,3 @@
-import { trashedPayloadOperations } from './trashed-payloads.ts';
 import type { Static, TSchema } from 'typebox';
 import { accessOperations } from './access.ts';
 import { auditOperations } from './audit.ts';
@@ -15,6 +14,7 @@ import { rotationOperations } from './rotation.ts';
 import { runOperations } from './runs.ts';
 import { stackOperationEndpoints } from './stack-operations.ts';
 import { stackOperations } from './stacks.ts';
+import { trashedPayloadOperations } from './trashed-payloads.ts';
 import { volumeOperations } from './volumes.ts';
 
 /** All endpoints of Ruche's own API. */

@@ -1,7 +1,8 @@
 /** Creates, lists and removes the secrets, configs and networks that a Compose file marks as external. */
-import { type TrashedPayload, v1 } from '../../contract/index.ts';
+
 import type { Command } from 'commander';
 import { fetchApi } from '../../client/index.ts';
+import { type TrashedPayload, v1 } from '../../contract/index.ts';
 import { maxPayloadBytes, type PayloadKind, STACK_LABEL } from '../../model/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from '../shared/connection.ts';
 import { readFileOrStdin } from '../shared/input-files.ts';
@@ -51,7 +52,7 @@ export function registerPayloadCommands(parent: Command, kind: PayloadKind): voi
     .argument('<name>', `Name or ID of the ${kind}. A name stands for the last one that was removed`)
     .action(async (name: string, flags: ConnectionOptions) => {
       const found = (await listTrash(kind, flags)).findLast(({ Name, ID }) => Name === name || ID === name);
-      if (found === undefined) throw applicationCliError('object-unknown', { kind: `removed ${kind}`, name });
+      if (found === undefined) throw applicationCliError('object-not-in-trash', { kind, name });
       await fetchApi(await resolveDaemon(flags), v1('POST /trashed-payloads/{id}/restore', { id: found.ID }));
       printPlain(`Restored the ${kind} ${found.Name}.`);
     });

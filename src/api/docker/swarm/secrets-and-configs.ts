@@ -1,4 +1,9 @@
-import { controlError, payloadUpdate, requestedPayloadCreation, requestedPayloadRemoval } from '../../../control/index.ts';
+import {
+  controlError,
+  payloadUpdate,
+  requestedPayloadCreation,
+  requestedPayloadRemoval,
+} from '../../../control/index.ts';
 import {
   type Config,
   configSpecSchema,
@@ -55,7 +60,7 @@ async function inspectData(ports: ApiPorts, exchange: Exchange, table: PayloadKi
 
 async function createData(ports: ApiPorts, exchange: Exchange, table: PayloadKind): Promise<ApiResponse> {
   const requested = await readSpec(exchange, table);
-  for (let isFinal = false; ; ) {
+  for (let isFinal = false; ;) {
     const { id } = await commitWrite(ports, exchange, `the ${table}`, (view, context) => {
       const write = requestedPayloadCreation(view, table, requested, context);
       isFinal = write.isFinal;

@@ -1,5 +1,4 @@
-import { listTrashedPayloads, restorePayload } from './trashed-payloads.ts';
-import { assert, waitUntil } from '../../../base/index.ts';
+import { waitUntil } from '../../../base/index.ts';
 import { type DeploymentStatus, MAX_DEPLOYMENT_WAIT_MS, type RequestOf } from '../../../contract/index.ts';
 import {
   acceptStackRequest,
@@ -12,7 +11,6 @@ import {
   nodesWithVolumes,
   requireRecord,
   requireStack,
-  warningsAbout,
 } from '../../../control/index.ts';
 import {
   clockOffsetMs,
@@ -29,7 +27,6 @@ import { assessStandbys, undoneJobs } from '../../../status/index.ts';
 import type { View } from '../../../store/index.ts';
 import { authorOf } from '../../access/author-rules.ts';
 import { authorizeRollback } from '../../access/stack-rules.ts';
-import { enableIngress } from '../../docker/swarm/cluster/ingress.ts';
 import { apiError } from '../../errors.ts';
 import { MAX_SPEC_BYTES } from '../../http/body.ts';
 import { denied } from '../../http/errors.ts';
@@ -42,7 +39,6 @@ import type { Handlers, ParameterOf } from '../handlers.ts';
 import { runInSlices } from '../slices.ts';
 import { readProtection } from '../volumes/protection.ts';
 import { describeCheckout, withKeptPayloads } from './checkout.ts';
-import { findIgnoredHostData, gatherVolumes } from './data.ts';
 import {
   describeDeployment,
   describeRevision,
@@ -51,10 +47,9 @@ import {
   listStacks,
 } from './describe.ts';
 import { updatePreviews } from './previews.ts';
-import { resolveTags } from './resolve-tags.ts';
-import { readHostsForColocation } from './start-checks.ts';
-import { booleanParameter, type Submit, submitter, userOf } from './submit.ts';
+import { booleanParameter, planRequest, type Submit, submitter, userOf } from './submit.ts';
 import { listTrashedStacks, restoreStack } from './trash.ts';
+import { listTrashedPayloads, restorePayload } from './trashed-payloads.ts';
 import { listVariables, updateVariables } from './variables.ts';
 
 export function stackHandlers(ports: ApiPorts) {
@@ -111,14 +106,7 @@ export async function planOnly(
   exchange: Exchange<'plan'>,
   body: RequestOf<'POST /stacks/{name}/deploy'>,
 ): Promise<DeploymentPlan> {
-  const plans: DeploymentPlan[] = [];
-  const submit: Submit = (request, fields) =>
-    submitter(ports)(request, { ...fields, comparesRelease: false, onPlanned: (plan) => plans.push(plan) });
-  // The other query parameters of a deployment keep their defaults.
-  await deploy(ports, submit, exchange as Parameters<typeof deploy>[2], body);
-  const [planned] = plans;
-  assert(planned !== undefined, 'a request that is not refused has a plan');
-  return planned;
+  return await planRequest(ports, exchange, { ...(await readDeployment(ports, exchange, body)), purpose: 'rehearsal' });
 }
 
 async function deploy(
@@ -127,6 +115,18 @@ async function deploy(
   exchange: Exchange<ParameterOf<'POST /stacks/{name}/deploy'>>,
   body: RequestOf<'POST /stacks/{name}/deploy'>,
 ) {
+  const deployment = await readDeployment(ports, exchange, body);
+  const isCheckOnly = booleanParameter(exchange, 'check-only');
+  if (isCheckOnly && !booleanParameter(exchange, 'dry-run'))
+    throw apiError('query-invalid', { name: 'check-only', value: 'true', expected: 'false, except in a dry run' });
+  const enablesIngress = booleanParameter(exchange, 'enable-ingress');
+  if (enablesIngress && exchange.identity?.permissions.isAdmin === false)
+    throw denied('only an administrator can enable the ingress');
+  return submit(exchange, { ...deployment, purpose: isCheckOnly ? 'check' : 'release', enablesIngress });
+}
+
+/** Validates the body of a deployment. */
+async function readDeployment(ports: ApiPorts, exchange: Exchange, body: RequestOf<'POST /stacks/{name}/deploy'>) {
   requireManager(ports.swarm);
   // The specs together may cost as much to check as one spec of the Docker API.
   if (encodeJson([body.Services ?? [], body.Networks ?? []]).length > MAX_SPEC_BYTES)
@@ -137,44 +137,8 @@ async function deploy(
   admitPreview(initial, name);
   const complete = withKeptPayloads(initial, name, body);
   const accepted = await runInSlices(acceptStackRequest(name, complete), exchange.signal, ports.clock);
-  const isCheckOnly = booleanParameter(exchange, 'check-only');
-  if (isCheckOnly && !booleanParameter(exchange, 'dry-run'))
-    throw apiError('query-invalid', { name: 'check-only', value: 'true', expected: 'false, except in a dry run' });
-  const enablesIngress = booleanParameter(exchange, 'enable-ingress');
-  if (enablesIngress && exchange.identity?.permissions.isAdmin === false)
-    throw denied('only an administrator can enable the ingress');
-  const membership = ports.swarm.membership();
-  const localNode = membership.kind === 'active' ? membership.nodeId : undefined;
-  const { TimeoutSeconds: timeoutSeconds } = body;
-  if (isCheckOnly) {
-    const request = { kind: 'deploy', accepted, sent: body } as const;
-    return submit(exchange, { request, inputs: { localNode }, timeoutSeconds, skipsFit: true });
-  }
-
-  const fingerprint = exchange.queryParams.get('plan');
-  const { request: pinned, warnings } = await resolveTags(ports, accepted, fingerprint, exchange.signal);
-  const [data, hosts, ignored] = await Promise.all([
-    gatherVolumes(ports, pinned, exchange),
-    readHostsForColocation(ports, pinned, exchange),
-    findIgnoredHostData(ports, name, body, exchange),
-  ]);
-  const findings = [...warningsAbout(name, { image: warnings }), ...data.findings, ...ignored];
-  return submit(exchange, {
-    request: { kind: 'deploy', accepted: pinned, sent: body },
-    inputs: { volumes: data.volumes, localNode, hosts, findings, acceptedStatus: body.AcceptedStatus || undefined },
-    timeoutSeconds,
-    comparesRelease: true,
-    beforeWrites: async () => {
-      if (enablesIngress) await enableIngress(ports, exchange.signal);
-      await data.adopt?.();
-    },
-    filePolicy: {
-      resolution: body.FileConflicts,
-      unversioned: body.UnversionedVolumes ?? [],
-      isCheckout: body.IsCheckout,
-      verified: body.VerifiedVolumes,
-    },
-  });
+  const request = { kind: 'deploy', accepted, sent: body } as const;
+  return { request, timeoutSeconds: body.TimeoutSeconds, acceptedStatus: body.AcceptedStatus || undefined };
 }
 
 async function rollBack(
@@ -190,10 +154,9 @@ async function rollBack(
       withData: Data,
       accepted: Accepted,
     },
-    inputs: { acceptedStatus: AcceptedStatus },
+    purpose: 'release',
     timeoutSeconds: TimeoutSeconds,
-    comparesRelease: true,
-    filePolicy: { resolution: 'keep', unversioned: [], isRollback: true },
+    acceptedStatus: AcceptedStatus,
   });
 }
 
@@ -226,7 +189,10 @@ async function remove(ports: ApiPorts, submit: Submit, exchange: Exchange<Parame
   const exists = hasObjects || hasVariables || view.get('stack', stackId(name)) !== undefined;
   const isFound = exists || (removesVolumes && (await hasVolumes(ports, view, name, exchange.signal)));
   if (!isFound || !STACK_NAME.test(name)) requireStack(view, name);
-  return submit(exchange, { request: { kind: 'removal', stack: name, forgetsVolumes, removesVolumes } });
+  return submit(exchange, {
+    request: { kind: 'removal', stack: name, forgetsVolumes, removesVolumes },
+    purpose: 'removal',
+  });
 }
 
 /** An earlier removal may have left only volumes, of which the cluster need not have records. */

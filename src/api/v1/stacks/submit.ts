@@ -4,52 +4,47 @@ import type { DeploymentPlan } from '../../../control/index.ts';
 import {
   type Caller,
   enforceOmissions,
-  examineServices,
-  findingsAbout,
   findRehearsal,
   hasStartRequirements,
   type PlanInputs,
   type PlanRequest,
-  planBaselineExamination,
   planDeployment,
   visibleView,
 } from '../../../control/index.ts';
+import type { VolumeStep } from '../../../model/index.ts';
 import { advise, parentStackOf } from '../../../model/index.ts';
 import { storeError, type View } from '../../../store/index.ts';
 import { authorOf } from '../../access/author-rules.ts';
 import { jobOf } from '../../access/identity.ts';
 import { authorizeNetworks, authorizeProposedRevision } from '../../access/stack-rules.ts';
+import { enableIngress } from '../../docker/swarm/cluster/ingress.ts';
 import { apiError } from '../../errors.ts';
 import { invalid } from '../../http/errors.ts';
 import type { Exchange } from '../../http/exchange.ts';
 import { commit, consistentView, requireManager } from '../../manager/manager-access.ts';
 import { checkDeployedCertificates } from '../../manager/route-certificates.ts';
 import type { ApiPorts } from '../../ports.ts';
-import { checkBaseRevision, untrackedRollbackDeletions } from './checkout.ts';
-import { planDataMoves } from './data-moves.ts';
-import { checkDataRollback } from './data-rollback.ts';
-import { checkPlannedLogins, findPlannedPasswords } from './database-logins.ts';
-import { examineDatabases } from './databases.ts';
+import { checkBaseRevision } from './checkout.ts';
+import {
+  type ChangeFacts,
+  checkOnNodes,
+  gatherForChanges,
+  gatherForRequest,
+  type Purpose,
+  type RequestFacts,
+} from './facts.ts';
 import { type FitChecker, fitChecker } from './fit.ts';
 import { describePlan, fingerprintOf, withFindings } from './plan.ts';
-import { planPreviewData } from './preview-data.ts';
-import { checkProjectFiles, type FilePolicy } from './project-files.ts';
 
 export interface SubmitRequest {
   readonly request: PlanRequest;
-  /** What the handler has gathered from the request, the registries and the nodes. */
-  readonly inputs?: Pick<PlanInputs, 'volumes' | 'localNode' | 'hosts' | 'findings' | 'acceptedStatus' | 'volumeSteps'>;
+  readonly purpose: Purpose;
   readonly timeoutSeconds?: number | undefined;
-  /** Examines the running release, so that the new one can be compared with it. */
-  readonly comparesRelease?: boolean;
-  /** Leaves the prediction out of a dry run. */
-  readonly skipsFit?: boolean;
-  /** Without it, the files in the volumes of project directories are not checked. */
-  readonly filePolicy?: FilePolicy | undefined;
-  /** Runs after the authorization, unless the request is a dry run. */
-  readonly beforeWrites?: (() => Promise<void>) | undefined;
-  /** Makes the request a dry run without a prediction, and receives what was decided. */
-  readonly onPlanned?: ((planned: DeploymentPlan) => void) | undefined;
+  readonly acceptedStatus?: number | undefined;
+  /** The restores with which a stack returns from the trash. The caller has authorized them. */
+  readonly volumeSteps?: readonly VolumeStep[];
+  /** The caller has authorized this too. */
+  readonly enablesIngress?: boolean;
 }
 
 /** Returns the name under which a request appears in the history of a stack. */
@@ -95,111 +90,117 @@ export function submitter(ports: ApiPorts): Submit {
   return (exchange, request) => submit(ports, checkFit, previewQueue, exchange, request);
 }
 
+/** A plan with all of its facts. */
+interface Prepared {
+  readonly planned: DeploymentPlan;
+  readonly ofRequest: RequestFacts;
+  readonly ofChanges: ChangeFacts;
+  /** Decides again with the same facts, on the state at the time of the commit. */
+  readonly decide: (view: View, now: Instant) => DeploymentPlan;
+}
+
+/** Returns the authorized plan of a request, and writes nothing. */
+export async function planRequest(ports: ApiPorts, exchange: Exchange<'plan'>, submitted: SubmitRequest) {
+  return (await prepare(ports, fitChecker(ports), exchange, submitted)).planned;
+}
+
+/**
+ * Gathers the facts, and plans. The facts about the running services need a draft of the plan, which authorizes the request
+ * and finds the services that change.
+ *
+ * @throws {RucheError} `stack-plan-outdated` if the request names the fingerprint of another plan.
+ */
+async function prepare(
+  ports: ApiPorts,
+  checkFit: FitChecker,
+  exchange: Exchange<'plan'>,
+  submitted: SubmitRequest,
+): Promise<Prepared> {
+  const { purpose, timeoutSeconds, acceptedStatus, volumeSteps } = submitted;
+  const ofRequest = await gatherForRequest(ports, exchange, submitted.request, purpose);
+  const { request } = ofRequest;
+  const timeoutMs = timeoutSeconds ? timeoutSeconds * 1_000 : undefined;
+  const common = { ...ofRequest.inputs, random: ports.random, timeoutMs, acceptedStatus, volumeSteps };
+  const storeNow = () => requireManager(ports.swarm).storeNow();
+
+  const view = await consistentView(ports.swarm, exchange.signal);
+  const draft = authorizedPlan(exchange, view, request, { ...common, now: storeNow() });
+  if (request.kind === 'deploy') {
+    const specs = draft.proposed.content.Services.map(({ Spec }) => Spec);
+    checkDeployedCertificates(draft.proposed.view, specs, storeNow());
+  }
+  const ofChanges = await gatherForChanges(ports, exchange, { request, purpose, draft }, checkFit);
+  const decide = (latest: View, now: Instant) =>
+    authorizedPlan(exchange, latest, request, { ...common, ...ofChanges.inputs, now });
+  const hasNewFacts = Object.keys(ofChanges.inputs).length > 0;
+  const planned = hasNewFacts ? decide(requireManager(ports.swarm).view(), storeNow()) : draft;
+  const fingerprint = exchange.queryParams.get('plan');
+  if (fingerprint !== null && fingerprint !== fingerprintOf(planned)) throw outdated(planned);
+  return { planned, ofRequest, ofChanges, decide };
+}
+
+function authorizedPlan(
+  exchange: Exchange,
+  view: View,
+  request: PlanRequest,
+  inputs: Omit<PlanInputs, 'caller'>,
+): DeploymentPlan {
+  if (request.kind === 'deploy') checkBaseRevision(view, request.accepted.stack, request.sent);
+  const decided = planDeployment(view, request, { ...inputs, caller: callerOf(exchange, view) });
+  const { proposed, submission } = decided;
+  const specs = proposed.content.Services.map(({ Spec }) => Spec);
+  const changed = submission.changes.filter(({ action }) => action !== 'none').map(({ name }) => name);
+  const revision = { number: submission.revision, copyOf: proposed.copyOf, specs, changed };
+  exchange.subject = { id: undefined, name: proposed.stack, revision };
+  return decided;
+}
+
+const outdated = ({ proposed }: DeploymentPlan) => apiError('stack-plan-outdated', { name: proposed.stack });
+
+/** A request goes one way: gather the facts, plan, admit, and commit. */
 async function submit(
   ports: ApiPorts,
   checkFit: FitChecker,
   previewQueue: Semaphore,
   exchange: Exchange<keyof PlanQuery>,
-  { request, inputs, timeoutSeconds, skipsFit, comparesRelease, filePolicy, beforeWrites, onPlanned }: SubmitRequest,
+  submitted: SubmitRequest,
 ): Promise<Plan> {
-  const { swarm, random } = ports;
   const { signal } = exchange;
+  const { request, purpose } = submitted;
   const isDryRun = booleanParameter(exchange, 'dry-run');
   // Only the operators of a stack get this far, and they can inspect its services anyway.
   const showsValues = booleanParameter(exchange, 'show-values');
-  const timeoutMs = timeoutSeconds ? timeoutSeconds * 1_000 : undefined;
-  const decide = (
-    view: View,
-    now: Instant,
-    gathered?: Pick<PlanInputs, 'running' | 'volumeSteps' | 'databases' | 'passwords'>,
-  ): DeploymentPlan => {
-    if (request.kind === 'deploy') checkBaseRevision(view, request.accepted.stack, request.sent);
-    const decided = planDeployment(view, request, {
-      ...inputs,
-      ...gathered,
-      now,
-      random,
-      timeoutMs,
-      caller: callerOf(exchange, view),
-    });
-    const { proposed, submission } = decided;
-    const specs = proposed.content.Services.map(({ Spec }) => Spec);
-    const revision = { number: submission.revision, copyOf: proposed.copyOf, specs };
-    const changed = submission.changes.filter(({ action }) => action !== 'none').map(({ name }) => name);
-    exchange.subject = { id: undefined, name: proposed.stack, revision: { ...revision, changed } };
-    return decided;
-  };
-
-  // The first plan authorizes the request, and finds the services that change. Only those get requests.
-  const draft = decide(await consistentView(swarm, signal), requireManager(swarm).storeNow());
-  if (request.kind === 'deploy') {
-    const specs = draft.proposed.content.Services.map(({ Spec }) => Spec);
-    checkDeployedCertificates(draft.proposed.view, specs, requireManager(swarm).storeNow());
-  }
-  const running = comparesRelease ? await examineRunningRelease(ports, draft, signal) : undefined;
-  const preceding = [await planDataMoves(ports, exchange, draft)];
-  if (request.kind === 'deploy' && request.sent.WithData) {
-    const forecast = () => checkFit(describePlan(draft, false), draft, signal);
-    preceding.push(await planPreviewData(ports, exchange, draft, forecast));
-  }
-  const volumeSteps = preceding.flatMap(({ steps }) => steps);
-  // A request that is only checked has unread images, and a restored stack gets its volumes from the trash.
-  const databases = comparesRelease || onPlanned ? await examineDatabases(ports, draft, signal) : undefined;
-  const requestsUpgrade = request.kind === 'deploy' && Boolean(request.sent.UpgradedData?.length);
-  const passwords = await findPlannedPasswords(ports, draft, signal);
-  const gathered = { running, databases, passwords, ...(volumeSteps.length > 0 && { volumeSteps }) };
-  const gatheredItems = volumeSteps.length + passwords.length;
-  const isComplete = running === undefined && gatheredItems === 0 && !databases?.servers.size && !requestsUpgrade;
-  const planned = isComplete ? draft : decide(requireManager(swarm).view(), requireManager(swarm).storeNow(), gathered);
+  const prepared = await prepare(ports, checkFit, exchange, submitted);
+  const { planned, ofRequest, ofChanges } = prepared;
   const described = describePlan(planned, showsValues);
-  const outdated = () => apiError('stack-plan-outdated', { name: described.Stack });
-  if ((exchange.queryParams.get('plan') ?? described.Fingerprint) !== described.Fingerprint) throw outdated();
-  if (onPlanned !== undefined) {
-    onPlanned(planned);
-    return described;
-  }
-  if (!isDryRun) refuseUnconfirmed(request, planned);
-  // These checks read files and snapshots on the nodes, which only an authorized request may do.
-  const plan = withFindings(described, [
-    ...preceding.flatMap(({ findings }) => findings),
-    ...(filePolicy ? await checkProjectFiles(ports, planned, { ...filePolicy, isDryRun }, signal) : []),
-    ...findingsAbout('question', described.Stack, {
-      'file-untracked': await untrackedRollbackDeletions(ports, planned, signal),
-    }),
-    ...(await checkPlannedLogins(ports, planned, signal)),
-    ...(await checkDataRollback(ports, exchange, planned, requireManager(swarm).storeNow())),
-  ]);
-  if (isDryRun) return skipsFit ? plan : checkFit(plan, planned, signal);
 
-  const { preparations } = planned.proposed;
+  if (!isDryRun) refuseUnconfirmed(request, planned);
+  const onNodes = await checkOnNodes(ports, exchange, { request, purpose, isDryRun }, planned);
+  const plan = withFindings(described, [...ofChanges.findings, ...onNodes]);
+  if (isDryRun) return purpose === 'check' ? plan : checkFit(plan, planned, signal);
+  const { preparations, content } = planned.proposed;
   if (preparations.length === 0 && planned.submission.transaction === undefined) return plan;
-  if (hasStartRequirements(planned.proposed.content.Services.map(({ Spec }) => Spec))) {
+  if (hasStartRequirements(content.Services.map(({ Spec }) => Spec))) {
     const obstacle = planObstacle(await checkFit(plan, planned, signal));
     if (obstacle !== undefined) throw apiError('stack-plan-impossible', { obstacle });
   }
-  await beforeWrites?.();
-  await Promise.all(preparations.map((transaction) => commit(swarm, signal, 'the stack', () => transaction)));
-  const commitRevision = () =>
-    commit(swarm, signal, 'the stack', (view, now) => {
-      const decided = decide(view, now, gathered);
-      if (decided.proposed.preparations.length > 0) throw storeError('concurrent-update', { object: 'the stack' });
-      // The response must describe what is deployed. From here on, the loop notices changes by others.
-      if (fingerprintOf(decided) !== plan.Fingerprint) throw outdated();
-      return decided.submission.transaction ?? { preconditions: [], changes: [] };
-    });
-  const isPreview = parentStackOf(plan.Stack) !== undefined;
-  await (isPreview ? previewQueue.run(commitRevision, signal) : commitRevision());
+
+  if (submitted.enablesIngress) await enableIngress(ports, signal);
+  await ofRequest.adoptVolumes();
+  await Promise.all(preparations.map((transaction) => commit(ports.swarm, signal, 'the stack', () => transaction)));
+  const write = () => commitRevision(ports, prepared, plan.Fingerprint, signal);
+  await (parentStackOf(plan.Stack) === undefined ? write() : previewQueue.run(write, signal));
   return plan;
 }
 
-async function examineRunningRelease(
-  { examiner }: ApiPorts,
-  { view, submission }: DeploymentPlan,
-  signal: AbortSignal,
-): Promise<PlanInputs['running']> {
-  if (examiner === undefined || submission.transaction === undefined) return undefined;
-  const plan = planBaselineExamination(view, submission.changes);
-  return await examineServices(plan, (...call) => examiner.examineNode(...call), signal);
+function commitRevision({ swarm }: ApiPorts, { decide }: Prepared, fingerprint: string, signal: AbortSignal) {
+  return commit(swarm, signal, 'the stack', (view, now) => {
+    const decided = decide(view, now);
+    if (decided.proposed.preparations.length > 0) throw storeError('concurrent-update', { object: 'the stack' });
+    // The response must describe what is deployed. From here on, the loop notices changes by others.
+    if (fingerprintOf(decided) !== fingerprint) throw outdated(decided);
+    return decided.submission.transaction ?? { preconditions: [], changes: [] };
+  });
 }
 
 /** A client that cannot ask about omissions or run a rehearsal must not skip those steps silently. */

@@ -175,7 +175,8 @@ async function startRestored(
     // This endpoint has none of the query parameters of a plan, so they keep their defaults.
     const plan = await submit(exchange as Parameters<Submit>[0], {
       request: { kind: 'rollback', stack, revision },
-      inputs: { volumeSteps: steps },
+      purpose: 'restore',
+      volumeSteps: steps,
     });
     return { Deployment: plan.Revision };
   } catch (error) {

@@ -95,7 +95,6 @@ export type { AnonymousData, ImagePaths } from './plan/volumes/implicit-volumes.
 export { calleesInStack } from './revisions/callees.ts';
 export { asRevisionService, compareStack, matchesRevision, type ServiceChange } from './revisions/compare.ts';
 export { allDeployments, latestOperations, operationsInProgress, putDeployment } from './revisions/deployments.ts';
-export { payloadRestore, type RemovedPayload, removedPayloads, requestedPayloadCreation, requestedPayloadRemoval } from './revisions/removed-payloads.ts';
 export { liveContent, reusableCredentials } from './revisions/live-content.ts';
 export {
   baseRevision,
@@ -109,6 +108,13 @@ export {
 export { seriesName } from './revisions/payload-versions.ts';
 export { type ProjectFileUpdate, projectFileUpdates } from './revisions/project-files.ts';
 export { assessService, meetsCondition } from './revisions/readiness.ts';
+export {
+  payloadRestore,
+  type RemovedPayload,
+  removedPayloads,
+  requestedPayloadCreation,
+  requestedPayloadRemoval,
+} from './revisions/removed-payloads.ts';
 export { recordsWrittenBy, stackVolumeLocations } from './revisions/stack-volumes.ts';
 export { untrackedDataWarnings } from './revisions/untracked-data.ts';
 export { upgradedSince } from './revisions/upgraded-data.ts';

@@ -4,7 +4,6 @@
  * A volume record is the entry in the cluster's store that tracks which node has the current data of a volume.
  */
 
-import { potentialDataMounts } from '../../../model/index.ts';
 import { formatList } from '../../../base/index.ts';
 import {
   advise,
@@ -17,6 +16,7 @@ import {
   isHostPath,
   listCandidates,
   type NodeId,
+  potentialDataMounts,
   type RevisionRecord,
   type StoredStack,
   stackId,

@@ -1,12 +1,17 @@
-import { Labels } from '../../../../../test/support/control/stack-world.ts';
-import { serviceCreation } from '../../../services/writes/index.ts';
-import { trashedStacks } from '../../../volumes/records/index.ts';
-import { keptVolumeWarnings, nextRestoreWrite } from '../trash.ts';
 import { expect, test } from 'vitest';
 import { ComposeWorld, POSTGRES } from '../../../../../test/support/control/compose-world.ts';
+import { Labels } from '../../../../../test/support/control/stack-world.ts';
 import { payloadOf } from '../../../../model/index.ts';
+import { serviceCreation } from '../../../services/writes/index.ts';
+import { trashedStacks } from '../../../volumes/records/index.ts';
 import { canRollBack, hasItsPayloads } from '../plan/rollback/rollback-target.ts';
-import { payloadRestore, removedPayloads, requestedPayloadCreation, requestedPayloadRemoval } from './removed-payloads.ts';
+import { keptVolumeWarnings, nextRestoreWrite } from '../trash.ts';
+import {
+  payloadRestore,
+  removedPayloads,
+  requestedPayloadCreation,
+  requestedPayloadRemoval,
+} from './removed-payloads.ts';
 
 const db = { volumes: [`data:${POSTGRES.dataDirectory}`], secrets: ['pw'] };
 
@@ -56,7 +61,8 @@ function remove(world: ComposeWorld, name: string): void {
   world.commit(requestedPayloadRemoval(world.view, 'secret', secret, world.clock.now()));
 }
 
-const removedContents = ({ view }: ComposeWorld) => removedPayloads(view).map(({ payload }) => atob(payloadOf(payload).Data));
+const removedContents = ({ view }: ComposeWorld) =>
+  removedPayloads(view).map(({ payload }) => atob(payloadOf(payload).Data));
 
 /** Creates a service through the Docker API, and returns the content of its secret. */
 function contentInService(world: ComposeWorld, SecretName: string): string {

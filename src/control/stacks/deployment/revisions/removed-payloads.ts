@@ -2,10 +2,11 @@
  * The cluster may have the only copy of a key, so a client's removal of a secret or config destroys nothing. The object goes
  * to the trash for seven days. One that its stack still needs is only hidden, and stays for as long as that need lasts.
  */
-import { equalCanonical } from '../../../../model/index.ts';
+
 import type { Instant } from '../../../../base/index.ts';
 import {
   advise,
+  equalCanonical,
   type PayloadKind,
   payloadOf,
   type SecretSpec,
@@ -42,7 +43,8 @@ export interface RemovedPayload {
 /** Decides a client's request to remove a secret or config. Throws if a service uses it. */
 export function requestedPayloadRemoval(view: View, kind: PayloadKind, payload: Payload, now: Instant): Transaction {
   const removal = payloadRemoval(view, kind, payload);
-  if (!isNeeded(view, kind, payload)) return allOf([removal, trashing(view, kind, payload, now), ...releases(view, kind, payload, now)]);
+  if (!isNeeded(view, kind, payload))
+    return allOf([removal, trashing(view, kind, payload, now), ...releases(view, kind, payload, now)]);
   const hiding = putInternal(kind, payload, { ...payload.Internal, IsHidden: true });
   return { ...hiding, preconditions: [...removal.preconditions, ...hiding.preconditions] };
 }
@@ -69,14 +71,21 @@ function releases(view: View, kind: PayloadKind, removed: Payload, now: Instant)
   afterward.add(payloadRemoval(view, kind, removed));
   if (isNeeded(afterward, kind, successor)) return [];
   // Two large objects would not fit into one entry of the Raft log.
-  return payloadOf(successor).Data.length > SMALL_CHARACTERS ? [] : [payloadRemoval(view, kind, successor), trashing(view, kind, successor, now)];
+  return payloadOf(successor).Data.length > SMALL_CHARACTERS
+    ? []
+    : [payloadRemoval(view, kind, successor), trashing(view, kind, successor, now)];
 }
 
 function trashing(view: View, Kind: PayloadKind, payload: Payload, now: Instant): Transaction {
   const { IsHidden: _dropped, ...Internal } = payload.Internal;
   const Item = { Kind, Object: { ...payload, Internal } } as TrashedItem; // The copy keeps the type of the table `Kind`.
   const Spec = { RemovedAt: timeOfDay(view, now), TrashedAt: now };
-  const object = { ID: `trash:${Kind}:${payload.ID}`, ...initialMeta(view, now), Spec, Internal: { Revision: 0, Item } };
+  const object = {
+    ID: `trash:${Kind}:${payload.ID}`,
+    ...initialMeta(view, now),
+    Spec,
+    Internal: { Revision: 0, Item },
+  };
   const others = view.count('trashedObject') < MAX_TRASHED_PAYLOADS ? [] : trashedPayloads(view);
   const oldest = others.length < MAX_TRASHED_PAYLOADS ? undefined : others[0]?.trashed;
   const expired: Change[] = oldest === undefined ? [] : [{ kind: 'remove', table: 'trashedObject', id: oldest.ID }];
@@ -98,7 +107,8 @@ export function requestedPayloadCreation(
   const { Name: name = '' } = spec;
   const [hidden] = view.byName(kind, name);
   const isOwn = hidden?.Internal.IsHidden && stackOfSpec(hidden.Spec) === stackOfSpec(spec);
-  if (!isOwn || hidden.Internal.Rotation !== undefined) return { ...payloadCreation(view, kind, spec, context), isFinal: true };
+  if (!isOwn || hidden.Internal.Rotation !== undefined)
+    return { ...payloadCreation(view, kind, spec, context), isFinal: true };
 
   const removal = payloadRemoval(view, kind, hidden);
   const afterward = new StagedView(view);

@@ -16,7 +16,6 @@ import type { View } from '../../../../store/index.ts';
 import { initialMeta } from '../../../runtime/write-context.ts';
 import { isLeftBehind, trashedStacks } from '../../../volumes/records/index.ts';
 import { contentOf, lastRunningRecord, latestRecord } from '../revisions/lookup.ts';
-import { stackVolumeLocations } from '../revisions/stack-volumes.ts';
 import type { Batch } from './write-batch.ts';
 
 type StackItem = Exclude<TrashedItem, { Kind: 'removedRecords' }>;
@@ -40,10 +39,7 @@ export function saveToTrash(
   if (stack.Preview !== undefined) return;
   const { Name } = stack.Spec;
   const RemovedAt = latestRecord(stack).CreatedAt;
-  const items = [
-    ...releaseItems(view, stack),
-    ...(forgotten === undefined ? [] : dataItems(view, Name, forgotten)),
-  ];
+  const items = [...releaseItems(view, stack), ...(forgotten === undefined ? [] : dataItems(view, Name, forgotten))];
   for (const Item of items) {
     const ID = `trash:${Name}:${RemovedAt}:${Item.Kind === 'revision' ? Item.Kind : Item.Object.ID}`;
     if (view.get('trashedObject', ID) !== undefined) continue;

@@ -22,10 +22,10 @@ import { warningsAbout } from '../../../../runtime/write-context.ts';
 import { isReplaced, type Payload, payloadsOf, successorOf } from '../../../../services/rotated/index.ts';
 import { acceptSwarmNetwork, findNetworkExact, networkCreation } from '../../../../services/writes/index.ts';
 import { about, invalidStack } from '../../revisions/errors.ts';
-import { payloadReturn } from '../../revisions/removed-payloads.ts';
 import { describeNetwork } from '../../revisions/live-content.ts';
 import { baseRevision, servicesOfStack, stackOfSpec } from '../../revisions/lookup.ts';
 import { chooseVersion, versionsByName } from '../../revisions/payload-versions.ts';
+import { payloadReturn } from '../../revisions/removed-payloads.ts';
 import type { ProposedRevision, RevisionContext } from '../proposed-revision.ts';
 import type { AcceptedRequest } from '../request/accept-request.ts';
 
