@@ -37,6 +37,7 @@ function lowestLevel(route: Route): (typeof levels)[number] {
   if (verb === 'unknown' || resource === 'session' || resource === 'credential' || path === '/swarm') return 'viewer';
   if (path === '/ruche/v1/history') return 'viewer';
   if (/\/(df|history|prune|connect|disconnect|previews)$/.test(path)) return 'admin';
+  if (path.startsWith('/ruche/v1/trashed-payloads')) return 'admin';
   if (resource === 'volumeRecord' || resource === 'imageUpload' || resource === 'registryLogin')
     return verb === 'list' ? 'viewer' : 'operator';
   if (resource === 'backupRecord') return 'viewer';

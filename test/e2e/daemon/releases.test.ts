@@ -60,7 +60,7 @@ describe.each(releases)('an upgrade from version %s', (release) => {
 
   test('rolls a stack back to a revision of that version', async () => {
     const { daemon, shell } = await startAfter(`tar -xzf ${fixture}/state.tar.gz`);
-    await shell('ruche rollback --yes app 1');
+    await shell('ruche rollback --accept secret:app_key app 1');
     // The recorded command does not open the port of its route, so its task would never be ready.
     await shell('docker service update --detach --replicas 1 --args "/busybox httpd -f" app_site');
     await waitForReplicas(daemon, 'app_site');

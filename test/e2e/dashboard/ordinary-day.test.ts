@@ -29,7 +29,7 @@ services:
     secrets: [key]
     configs: [motd]
     volumes: [./site:/site:ro]
-    ports: ["8099:80"]
+    ports: ["0.0.0.0:8099:80"]
     deploy:
       labels: {ruche.http.host: shop.test, ruche.http.port: "80", ruche.http.tls: "off"}
       update_config: {monitor: 2s}

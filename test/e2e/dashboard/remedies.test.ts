@@ -256,7 +256,7 @@ describe('remedies', { ...requiresBtrfs, ...requiresRestic, timeout: TEST_TIMEOU
     await button(page, 'Done').click();
 
     await button(page, 'Roll back diary').click();
-    await see(page, 'diary_db: its data will no longer have this protection');
+    await see(page, 'diary_db: the service keeps its label ruche.volume.snapshots');
     await button(page, 'Roll back').click();
     await see(card(page, 'diary'), 'Revision 3');
     await ruche('stack wait diary');

@@ -283,7 +283,7 @@ describe('deployments from Git', requiresReferenceDocker, () => {
     expect(await get('staging.example.com')).toBe('page-1');
     expect(await push('staging', 'main~1')).toEqual({
       conclusion: 'failure',
-      output: expect.stringContaining('--yes'),
+      output: expect.stringContaining('--accept commit:'),
     });
     expect(await get('staging.example.com')).toBe('page-1');
   });

@@ -193,7 +193,7 @@ describe('a release', LONG, () => {
 
   test('warns about a change of networks, and renames a service with a published port', async () => {
     const db = { ...app('db'), deploy: {} };
-    const ports = ['8081:3000'];
+    const ports = ['0.0.0.0:8081:3000'];
     expect(await deploy({ db, web: { ...app('v8'), ports } })).toMatchObject({ status: 0 });
     const networks = ['other'];
     const result = await underTraffic(() =>

@@ -116,7 +116,7 @@ test('a published port that responds with errors fails the release', async () =>
   const release = async (ROOT: number) => {
     await writeFile(
       file,
-      JSON.stringify({ services: { web: { ...service(SITE, { ROOT, PAGE: 200 }), ports: ['9500:80'] } } }),
+      JSON.stringify({ services: { web: { ...service(SITE, { ROOT, PAGE: 200 }), ports: ['0.0.0.0:9500:80'] } } }),
     );
     return await cluster.ruche(`deploy --name ports -f ${file} --pull never --yes`);
   };

@@ -19,7 +19,7 @@ const COMPOSE = `services:
     build: .
     command: sh -c 'echo marker-log; exec httpd -f -h /site'
     stop_signal: SIGKILL
-    ports: ["8080:80"]
+    ports: ["0.0.0.0:8080:80"]
     deploy:
       placement: {constraints: [node.hostname==server2]}
       labels: {ruche.http.host: web.example.com, ruche.http.port: "80", ruche.http.tls: internal}

@@ -84,7 +84,7 @@ describe('clones of a shop', { ...requiresBtrfs, ...requiresRestic, ...requiresP
         image: 'busybox',
         command: 'httpd -f -v',
         stop_signal: 'SIGKILL',
-        ports: ['8080:80'],
+        ports: ['0.0.0.0:8080:80'],
       }),
     };
     const project = {

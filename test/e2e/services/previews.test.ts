@@ -25,7 +25,7 @@ const web = {
   // biome-ignore lint/suspicious/noTemplateCurlyInString: Compose substitutes these variables.
   environment: { STAGE: '${STAGE:?}', URL: '${RUCHE_PREVIEW:+$RUCHE_PREVIEW.}shop.test' },
   secrets: ['key'],
-  ports: ['8000:8000'],
+  ports: ['0.0.0.0:8000:8000'],
   volumes: ['uploads:/uploads', './site:/site:ro'],
   depends_on: { migrate: { condition: 'service_completed_successfully' } },
   deploy: {

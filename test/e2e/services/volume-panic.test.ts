@@ -38,7 +38,7 @@ describe('a user who panics', { ...requiresBtrfs, ...requiresRestic }, () => {
       volumes: ['data:/data'],
       deploy: { labels, placement, update_config: { monitor: SHORT_WAITS.monitor } },
     };
-    const file = join(root, `${stack}-${service}.yaml`);
+    const file = join(root, `${stack}.yaml`);
     writeFileSync(file, JSON.stringify({ name: stack, services: { [service]: definition }, volumes: { data: {} } }));
     return `deploy --pull never -f ${file}`;
   }

@@ -2,7 +2,7 @@ import { expect } from 'vitest';
 import { stackRequestOf } from '../../../src/compose/index.ts';
 import { serviceUpdate } from '../../../src/control/services/writes/index.ts';
 import type { ImagePaths } from '../../../src/control/stacks/deployment/plan/volumes/implicit-volumes.ts';
-import type { DeploymentState, ServiceSpec } from '../../../src/model/index.ts';
+import type { DeploymentState, ServiceSpec, StackRequest } from '../../../src/model/index.ts';
 import { stackOf } from '../compose-model.ts';
 import { OperationWorld } from './operation-world.ts';
 
@@ -17,6 +17,8 @@ interface ProjectOptions {
   readonly files?: Record<string, string>;
   /** Further keys of the Compose file. */
   readonly top?: object;
+  /** Further fields of the request. */
+  readonly fields?: StackRequest;
   /** The expected result of the deployment. */
   readonly state?: DeploymentState;
 }
@@ -33,17 +35,18 @@ export class ComposeWorld extends OperationWorld {
   }
 
   /** Deploys services, which need no image and no restart policy, and returns the messages of the plan. */
-  up(services: Record<string, object>, { files, top, state = 'succeeded' }: ProjectOptions = {}) {
+  up(services: Record<string, object>, { files, top, fields, state = 'succeeded' }: ProjectOptions = {}) {
     const entries = Object.entries(services).map(([key, rest]) => [
       key,
       { image: 'app:1', restart: 'always', ...rest },
     ]);
     const file = JSON.stringify({ services: Object.fromEntries(entries), volumes: { data: {}, files: {} }, ...top });
     const { Services = [], ...rest } = stackRequestOf(stackOf({ files: { ...files, 'compose.yaml': file } }));
-    const { questions, notes } = this.start(Services, rest);
+    const { questions, omissions, notes } = this.start(Services, { ...rest, ...fields });
     expect(this.finish().State).toBe(state);
     return {
       questions: questions.map(({ message }) => message),
+      omissions: omissions.map(({ accept }) => accept),
       notes: notes.map(({ message }) => message).join('\n'),
     };
   }

@@ -31,6 +31,7 @@ import {
   isInProgress,
   placeholderOf,
   type RevisionRecord,
+  type Secret,
   type Service,
   type ServiceSpec,
   STACK_LABEL,
@@ -56,6 +57,8 @@ interface ServiceOptions extends ServiceSpec {
 /** A plan that has been committed. `warnings` and `notes` are its findings of those severities. */
 export interface StartedPlan extends Submission {
   readonly questions: StartedPlan['warnings'];
+  /** The API would not apply a plan that has one. */
+  readonly omissions: StartedPlan['warnings'];
   readonly warnings: DeploymentPlan['findings'];
   readonly notes: DeploymentPlan['findings'];
 }
@@ -139,16 +142,16 @@ export class StackWorld extends World {
     return this.finish();
   }
 
-  startRollback(revision?: number): StartedPlan {
-    return this.submit({ kind: 'rollback', stack: 'shop', revision });
+  startRollback(revision?: number, accepted?: readonly string[]): StartedPlan {
+    return this.submit({ kind: 'rollback', stack: 'shop', revision, accepted });
   }
 
   startDataRollback(): StartedPlan {
     return this.submit({ kind: 'rollback', stack: 'shop', withData: true });
   }
 
-  rollBack(number?: number): RevisionRecord {
-    this.startRollback(number);
+  rollBack(number?: number, accepted?: readonly string[]): RevisionRecord {
+    this.startRollback(number, accepted);
     return this.finish();
   }
 
@@ -169,9 +172,9 @@ export class StackWorld extends World {
     this.startOperation({ subject: { Kind: 'restart' }, members });
   }
 
-  /** Rotates the first secret. */
-  startRotation(value: string, skipsRollback = false): void {
-    const [member = expect.unreachable()] = this.view.list('secret');
+  /** Rotates a secret, which is the first one by default. */
+  startRotation(value: string, skipsRollback = false, secret?: Secret): void {
+    const [member = expect.unreachable()] = secret ? [secret] : this.view.list('secret');
     const options = { now: this.clock.now(), random: this.random, skipsRollback, authorize: () => undefined };
     const { operation } = planRotation(this.view, 'secret', member, btoa(value), options);
     if (typeof operation !== 'number') this.startOperation(operation);
@@ -254,8 +257,9 @@ export class StackWorld extends World {
       warning: warnings = [],
       note: notes = [],
       question: questions = [],
+      omission: omissions = [],
     } = Object.groupBy(findings, ({ severity, isWarning }) => (isWarning ? 'warning' : severity));
-    return { ...submission, warnings, notes, questions };
+    return { ...submission, warnings, notes, questions, omissions };
   }
 }
 

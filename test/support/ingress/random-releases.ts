@@ -126,7 +126,7 @@ export function composeServices({ apps, job }: Project, containers: Containers):
         ...(job === 'migration' && app === apps.at(-1) && { job: { condition: 'service_completed_successfully' } }),
       },
       ...(app.hasProbe && { labels: { 'ruche.probe.readiness': `http://:${app.port}/ready` } }),
-      ...(app.publishedPort && { ports: [`${app.publishedPort}:${app.port}`] }),
+      ...(app.publishedPort && { ports: [`0.0.0.0:${app.publishedPort}:${app.port}`] }),
       deploy: deployKeyOf(app),
     };
   }

@@ -53,11 +53,11 @@ test("Docker's API refuses a port that bypasses the guard of a route, unless a l
   await expect(update('admin', { Labels: GUARDED })).rejects.toThrow(refusal);
 });
 
-test('a service that already has such a port can be scaled and rolled back', async () => {
+test('a service that already has such a port can be scaled, and a rollback does not open the port again', async () => {
   await submit('1', GUARDED);
   await expect.poll(() => api.root('GET', '/services/shop_web')).toMatchObject({ Spec: { Labels: GUARDED } });
   await update('shop_web', { Mode: { Replicated: { Replicas: 2 } } });
   await update('shop_web', { EndpointSpec: {} });
   await update('shop_web', {}, '&rollback=previous');
-  expect((await api.root('GET', '/services/shop_web')).Spec.EndpointSpec.Ports).toMatchObject(EndpointSpec.Ports);
+  expect((await api.root('GET', '/services/shop_web')).Spec.EndpointSpec.Ports ?? []).toEqual([]);
 });

@@ -117,7 +117,8 @@ test('says that an update starts with a canary, and the progress says when it wa
 test('warns when a mount gets another source, and when a volume is no longer used', async () => {
   const volume = { Type: 'volume', Source: 'shop_db', Target: '/data', VolumeOptions: { Labels } };
   await deploy({ ...stack(web({ Mounts: [volume] })), AllowsEmptyVolumes: true });
-  const warnings = async (...specs: object[]) => (await plan(stack(...specs))).DataWarnings;
+  const warnings = async (...specs: object[]) =>
+    (await plan({ ...stack(...specs), AllowsEmptyVolumes: true })).DataWarnings;
   expect(await warnings(web({ Mounts: [{ Type: 'bind', Source: '/srv', Target: '/data' }] }))).toEqual([
     'shop_web: /data changes from the volume shop_db on vm to the host path /srv, and the data is not copied',
   ]);

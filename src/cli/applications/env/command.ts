@@ -99,7 +99,7 @@ export function registerEnv(program: Command): void {
     });
 
   subcommand('copy')
-    .description('Copy the stored variables of another stack')
+    .description('Copy the stored variables and the deployed .env of another stack')
     .argument('<source>', 'Name of the other stack')
     .argument('[name...]', 'Variables to copy and to replace (default: all that this stack does not have)')
     .option('--trust <user>', 'Also copy the values that this user has set (repeatable)', collect)

@@ -35,11 +35,11 @@ export function admit(write: ProposedWrite): Admitted {
 }
 
 /** Applies the rules to a write, and returns their findings instead of throwing. A plan collects those of all its services. */
-export function review(write: ProposedWrite): Review {
+export function review(write: ProposedWrite, rules = RULES): Review {
   const warnings: Warning[] = [];
   const obstacles: Finding[] = [];
   let { spec } = write;
-  for (const rule of RULES) {
+  for (const rule of rules) {
     const answer = rule.on[write.origin];
     if (typeof answer !== 'string') continue;
     for (const violation of rule.check({ ...write, spec })) {

@@ -85,7 +85,9 @@ function findAliases(spec: ServiceSpec): Exposure[] {
     const { Hosts, Port, Path, StripPrefix } = guarded.route;
     const pathInTask = StripPrefix === undefined && Path !== '/' ? Path : '';
     const prefixes = ['', ...routes.flatMap(({ route }) => route.StripPrefix ?? [])];
-    const aliases = Hosts.flatMap((Host) => prefixes.map((prefix) => ({ Host, prefix })));
+    // A route below a stripped prefix is there to guard an alias. The alias of that would be yet another path.
+    const otherPrefixes = prefixes.filter((prefix) => prefix === '' || !pathInTask.startsWith(`${prefix}/`));
+    const aliases = Hosts.flatMap((Host) => otherPrefixes.map((prefix) => ({ Host, prefix })));
     return aliases.flatMap(({ Host, prefix }) => {
       const open = holderOf({ Host, Path: prefix + pathInTask || '/' });
       const leadsThere = open?.route.Port === Port && (open.route.StripPrefix ?? '') === prefix;

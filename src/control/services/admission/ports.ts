@@ -12,7 +12,9 @@ import {
   type PortConfig,
   portsOnAllAddresses,
   type ServiceSpec,
+  STACK_LABEL,
 } from '../../../model/index.ts';
+import { roleOfStack } from '../../../store/index.ts';
 import { isReturn } from './origin.ts';
 import { type ProposedWrite, stackAround, type Violation } from './rule.ts';
 
@@ -27,8 +29,9 @@ const numberOf = (port: PortConfig) => `${port.PublishedPort || port.TargetPort}
 /** Finds the ports that a write opens without an explicit address, although the stack has a reason to keep them closed. */
 export function openedPorts(write: ProposedWrite): Violation[] {
   const added = addedPorts(write);
-  if (added.length === 0) return [];
-  const { origin, live, spec, plan } = write;
+  const { view, origin, live, spec, plan } = write;
+  // The isolation of a preview refuses every port, so no line would open one.
+  if (added.length === 0 || roleOfStack(view, spec.Labels?.[STACK_LABEL]) === 'preview') return [];
   const { before, after } = stackAround(write);
   const hasRoute = [...before, ...after].some(({ Labels }) => hasHttpRoutes(Labels));
   const restricted = new Set(portsOnOneAddress(live?.Spec ?? {}).map(targetOf));

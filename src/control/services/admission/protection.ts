@@ -14,7 +14,7 @@ import { isReturn } from './origin.ts';
 import { type ProposedWrite, stackAround, type Violation, withLabels } from './rule.ts';
 
 const DRILL_LABEL = 'ruche.backup.drill';
-const LEASE_LABEL = 'ruche.unreachable.action';
+const ACTION_LABEL = 'ruche.unreachable.action';
 
 /** A deployment derives these from `x-ruche`. Without them, the snapshots of a stack would show different instants. */
 const GROUP_LABELS = ['ruche.placement.with', 'ruche.placement.node'];
@@ -66,7 +66,7 @@ export function droppedProtection(write: ProposedWrite): Violation[] {
 function droppedMembership(write: ProposedWrite): Violation[] {
   const { origin, live, spec } = write;
   if (origin !== 'rollback' || live === undefined || hasStandby(live.Spec)) return [];
-  if (!isExclusive(live.Spec.Labels) || spec.Labels?.[LEASE_LABEL] !== undefined) return [];
+  if (!isExclusive(live.Spec.Labels) || spec.Labels?.[ACTION_LABEL] !== undefined) return [];
   const { before, after } = stackAround(write);
   const protectedNames = before.filter(hasStandby).map(({ Name }) => Name);
   if (!after.some((next) => protectedNames.includes(next.Name) && hasVolumes(next) && !hasStandby(next))) return [];
@@ -95,9 +95,9 @@ function withGroup(spec: ServiceSpec, { Labels = {} }: ServiceSpec): ServiceSpec
 
 /** A standby takes over by itself only from tasks with a lease, and the holder of a lease must stop before its successor starts. */
 function withLease(spec: ServiceSpec, owner: ServiceSpec): ServiceSpec {
-  const action = owner.Labels?.[LEASE_LABEL];
-  if (action === undefined || spec.Labels?.[LEASE_LABEL] !== undefined) return spec;
-  let leased = withLabels(spec, { [LEASE_LABEL]: action });
+  const action = owner.Labels?.[ACTION_LABEL];
+  if (action === undefined || spec.Labels?.[ACTION_LABEL] !== undefined) return spec;
+  let leased = withLabels(spec, { [ACTION_LABEL]: action });
   for (const key of isExclusive(leased.Labels) ? ROLLOUT_BLOCKS : [])
     if (leased[key]?.Order === 'start-first') leased = { ...leased, [key]: { ...leased[key], Order: 'stop-first' } };
   return leased;

@@ -105,6 +105,9 @@ function describeSuccessor(view: View, replacement: Replacement): string {
     const dump = commandOf({ Kind: 'dump-database', Service });
     return `${outcome}; ${formatServer(after)} cannot open those files, so first run "${stop}" and "${dump}", and then restore that dump`;
   }
+  const moved = mountsOf(spec).find((other) => hasSameData(mount, other));
+  if (moved !== undefined)
+    return `${outcome}; its data is in ${sourceOf(mount)} at ${targetOf(moved)}; mount that at ${targetOf(mount)} instead`;
   const commands = copyCommands(view, replacement, !hasOlderData);
   const purpose = hasOlderData ? 'only to replace that with the current data' : 'to take it along';
   return commands === undefined ? outcome : `${outcome}; ${purpose}, first run: ${commands}`;

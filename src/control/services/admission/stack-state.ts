@@ -1,13 +1,13 @@
 /** Reads what the stack of a service has. */
 import { type RevisionContent, type ServiceSpec, STACK_LABEL, stackId, stackRevisionId } from '../../../model/index.ts';
-import type { View } from '../../../store/index.ts';
+import { serviceCountsFor, type View } from '../../../store/index.ts';
 
 /** Returns the specs that run in the stack of a service, including its own. A service without a stack has none. */
 export function liveSpecs(view: View, { Labels }: ServiceSpec): ServiceSpec[] {
   const stack = Labels?.[STACK_LABEL];
   if (stack === undefined) return [];
   const services = [...view.find('service', 'stack', stack)];
-  return services.filter(({ Internal }) => Internal.Run === undefined).map(({ Spec }) => Spec);
+  return services.filter((each) => serviceCountsFor(view, each, 'rollbacks')).map(({ Spec }) => Spec);
 }
 
 /** Returns the last revision of a service's stack that has succeeded, or else its newest one. */

@@ -1,22 +1,15 @@
 import { formatList, sanitizeLine } from '../../../base/index.ts';
-import {
-  COMMAND,
-  COMPOSE_SERVICE_LABEL,
-  type ServiceSpec,
-  STACK_LABEL,
-  stackVariablesId,
-} from '../../../model/index.ts';
+import { COMMAND, hasComposeStartup, type ServiceSpec, STACK_LABEL, stackVariablesId } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import type { ProposedWrite, Violation } from './rule.ts';
 import { runningContent } from './stack-state.ts';
 
 /**
  * Finds the variables that `docker stack deploy` would change although their values are not in the Compose files. That
- * command cannot read what the cluster keeps, so it uses the defaults. Unlike an edit, it replaces the labels of the containers.
+ * command cannot read what the cluster keeps, so it uses the defaults. Unlike an edit, it drops the labels that a deployment adds.
  */
 export function droppedValues({ view, live, spec }: ProposedWrite): Violation[] {
-  const isDeployed = ({ TaskTemplate }: ServiceSpec) => TaskTemplate?.ContainerSpec?.Labels?.[COMPOSE_SERVICE_LABEL];
-  if (live === undefined || !isDeployed(live.Spec) || isDeployed(spec)) return [];
+  if (live === undefined || !hasComposeStartup(live.Spec) || hasComposeStartup(spec)) return [];
   const supplied = suppliedValues(view, live.Spec);
   const next = environmentOf(spec);
   const changed = [...environmentOf(live.Spec)].filter(([name, value]) => (next.get(name) ?? value) !== value);

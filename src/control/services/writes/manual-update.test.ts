@@ -73,7 +73,7 @@ test('a host path does not replace the data of a project directory, unless a lab
   const Mounts = [{ Type: 'bind', Source: '/root/shop/uploads', Target: '/uploads' }];
   const update = (labels: object) =>
     world.updateByHand('app', (spec) => withContainer(withLabels(labels)(spec), { Mounts, Labels: {} }));
-  expect(() => update({})).toThrow('the data of ./uploads is in the volume shop_files');
+  expect(() => update({})).toThrow('changes from the volume shop_files on host1 to the host path');
   update({ 'ruche.volume.ignore': '/uploads' });
   expect(world.containerOf('app').Mounts).toEqual(Mounts);
 });

@@ -191,6 +191,12 @@ async function deploy(checkout: string, ...flags: string[]) {
   return result;
 }
 
+/** Deploys like a user who reads the plan, and accepts all that it gives up. */
+async function deployAccepting(checkout: string, ...flags: string[]) {
+  const { Omissions = [] } = await plan(checkout, ...flags);
+  return deploy(checkout, ...flags, '--yes', ...Omissions.flatMap(({ Accept }) => ['--accept', Accept]));
+}
+
 /** Returns the options with which a command runs as a new operator of the stack. */
 async function asOperator(name: string): Promise<string[]> {
   const user = await api.user(name, { Role: 'operator', Stack: 'site' });
@@ -283,25 +289,31 @@ test('other content in an untracked file needs confirmation, and a rollback brin
   await deploy('laptop');
   const paths = ['.env', 'db.env', 'password', 'license', 'db.key', 'conf/site.key', 'conf/site.pem', 'certs/new.pem'];
   write('ci', Object.fromEntries(paths.map((path) => [path, 'OTHER=swordfish'])));
-  const { DataWarnings, output } = await plan('ci');
+  const { DataWarnings, Omissions = [], output } = await plan('ci');
   expect(output).not.toMatch(/swordfish|hunter2/);
   expect(DataWarnings).toMatchInlineSnapshot(`
     [
       "site_web: PASSWORD would become empty, although the running service has a value",
-      ".env is not in Git, and it differs from the deployed file in PASSWORD, MODE, REGION",
-      "db.env is not in Git, and it differs from the deployed file in ZONE, HASH, OTHER",
-      "PASSWORD, MODE had a value in the running release, and would now be empty or have the default",
       "./conf: files that are not in Git are new or differ from the deployed ones: site.pem",
       "./certs: files that are not in Git are new or differ from the deployed ones: new.pem",
-      "db.key is not in Git, and it differs from the deployed file",
-      "password is not in Git, and it differs from the deployed file",
-      "conf/site.key is not in Git, and it differs from the deployed file",
       "license is not in Git, and it differs from the deployed file",
     ]
   `);
-  await expect(run('ci')).rejects.toThrow('add --yes');
-  await deploy('ci', '--yes');
-  const rollback = await api.root('POST', `${STACK}/rollback`, {});
+  expect(Omissions.map(({ Accept }) => Accept)).toMatchInlineSnapshot(`
+    [
+      "variable:PASSWORD",
+      "variable:MODE",
+      "untracked:db.key",
+      "untracked:password",
+      "untracked:conf/site.key",
+      "untracked:.env",
+      "untracked:db.env",
+    ]
+  `);
+  await expect(run('ci', '--yes')).rejects.toThrow('--accept untracked:.env');
+  await deployAccepting('ci');
+  const kept = JSON.stringify(await api.root('POST', `${STACK}/rollback?dry-run=true`, {}));
+  const rollback = await api.root('POST', `${STACK}/rollback`, { Accepted: kept.match(/secret:[\w.-]+/g) });
   expect(rollback.DataWarnings).toEqual([expect.stringMatching(/deletes 1 file.*new\.pem/)]);
   await finish();
   expect((await plan('laptop')).Unchanged).toBe(true);
@@ -361,9 +373,9 @@ test('what the cluster cannot supply in full needs confirmation', async () => {
   await deploy('laptop');
   blobs.clear();
   write('ci', { 'compose.yaml': COMPOSE.replace('db.env', '.env') });
-  const warnings = (await plan('ci', '--file-conflicts', 'keep')).DataWarnings.join('\n');
-  expect(warnings).toContain('./conf: its untracked files cannot be kept');
-  expect(warnings).toContain('.env is missing');
+  const { DataWarnings, Omissions } = await plan('ci', '--file-conflicts', 'keep');
+  expect(DataWarnings.join('\n')).toContain('./conf: its untracked files cannot be kept');
+  expect(JSON.stringify(Omissions)).toContain('.env is missing');
   expect((await plan('laptop')).DataWarnings).toEqual([]);
 });
 
@@ -399,7 +411,7 @@ test.each(['.env', 'db.env', 'license', 'conf/site.key', 'conf/site.pem'])(
   async (path) => {
     await deploy('laptop');
     write('ci', { [path]: 'PASSWORD=planted' });
-    await deploy('ci', '--yes', ...(await asOperator('olga')));
+    await deployAccepting('ci', ...(await asOperator('olga')));
     fs.rmSync(join(root, 'ci', path));
     // A deployment that merely keeps the content does not become its author.
     write('ci', { 'conf/site': 'changed' });
@@ -482,7 +494,7 @@ test('a removed variable returns with a local .env, but not with the deployed on
   await expect(run('ci')).rejects.toThrow('add --yes');
   await deploy('ci', '--yes');
   expect([await webEnvironment(), await env('ls', '-q')]).toEqual([['MODE=test', 'PASSWORD=hunter2'], '']);
-  await deploy('laptop', '--yes');
+  await deployAccepting('laptop');
   expect((await plan('ci')).Unchanged).toBe(true);
 });
 
@@ -663,7 +675,7 @@ test.each(['ruche env', '.env', 'the shell'])(
     write('ci', { 'compose.yaml': COMMANDS_AND_LABELS });
     for (const value of ['marker-1', 'marker-2']) {
       await supply(value);
-      printed.push(await deploy('ci', '--verbose', '--yes'));
+      printed.push(await deployAccepting('ci', '--verbose'));
     }
     if (source === 'ruche env') await env('rm', 'KEY');
     write('ci', { 'compose.yaml': COMMANDS_AND_LABELS.replaceAll(/\$KEY|\$\{KEY\}/g, 'public') });
@@ -779,7 +791,7 @@ test.each([
   write('laptop', { '.env': 'STAGE=bin\nOTHER=1' });
   await deploy('laptop', '--yes');
   write('laptop', { '.env': dotenv });
-  await deploy('laptop', '--yes', ...olga);
+  await deployAccepting('laptop', ...olga);
   // A later revision must not erase the record.
   write('laptop', { 'compose.yaml': compose.replace('busybox', 'busybox, user: nobody') });
   await deploy('laptop', '--yes', ...olga);
@@ -818,7 +830,7 @@ test.each<[string, (olga: string[]) => Promise<unknown>]>([
   await plan('ci');
 
   await remove(olga);
-  await deploy('laptop', '--yes', ...olga);
+  await deployAccepting('laptop', ...olga);
   await expect(run('ci', '--yes')).rejects.toThrow(/olga supplied .*capability:SYS_ADMIN/);
   await deploy('ci', '--yes', '--trust', 'olga');
   expect((await plan('ci')).Unchanged).toBe(true);
@@ -848,7 +860,7 @@ test("an operator's deployed .env cannot ask for the other variables in a local 
   const olga = await api.user('olga', { Role: 'operator', Stack: 'site' });
   await api.send(olga, 'POST', `${STACK}/deploy`, { Services: [{ Spec: stackService('site_web') }], Checkout });
   await finish();
-  await deploy('laptop', '--yes');
+  await deployAccepting('laptop');
   const { Record }: DeployedCheckout = await api.root('GET', `${STACK}/checkout`);
   expect(Object.keys(Record?.VariableFiles?.['.env'] ?? {})).toEqual(['PASSWORD', 'MODE', 'REGION']);
 });
@@ -941,7 +953,7 @@ test('storing one variable leaves the others to .env', async () => {
   await env('set', 'BANNER=sale');
   expect(await environmentFrom('ci')).toEqual(['BANNER=sale', 'DEBUG=true', 'KEY=first']);
   write('laptop', { '.env': 'KEY=second' });
-  await deploy('laptop', '--yes');
+  await deployAccepting('laptop');
   expect(await webEnvironment()).toEqual(['BANNER=sale', 'KEY=second']);
 });
 
@@ -1120,7 +1132,7 @@ test('an operator becomes the author of a kept file by changing a reference, but
   expect(await authors()).toEqual(['olga']);
 });
 
-test('a revision records its commit, and an ancestor needs confirmation if the clone can tell', async () => {
+test('a revision records its commit, and leaving it out must be accepted if the clone can tell', async () => {
   const source = async () => (await api.root('GET', STACK)).Latest.Source;
   await git('laptop', 'checkout', '-b', 'release');
   write('laptop', { 'run.sh': 'second' });
@@ -1129,16 +1141,66 @@ test('a revision records its commit, and an ancestor needs confirmation if the c
   const second = { Commit: (await git('laptop', 'rev-parse', 'HEAD')).trim(), Subject: 'Fix it', Branch: 'release' };
   expect(await source()).toEqual(second);
 
-  expect((await plan('ci')).output).not.toContain('ancestor');
+  const unaware = await plan('ci');
+  expect([unaware.Omissions, unaware.output]).toEqual([undefined, expect.stringContaining('"Fix it"')]);
   await git('ci', 'fetch');
-  await expect(run('ci')).rejects.toThrow(/ancestor of the running commit \w{7} \(release\) "Fix it".*--yes/);
+  await expect(run('ci', '--yes')).rejects.toThrow(
+    /running commit \w{7} \(release\) "Fix it".*--accept commit:\w{7}$/s,
+  );
   await git('ci', 'checkout', '--detach');
   vi.stubEnv('GITHUB_HEAD_REF', 'topic');
   write('ci', { 'run.sh': 'edited' });
-  await deploy('ci', '--yes');
+  await deploy('ci', '--accept', 'commit:any');
   expect(await source()).toMatchObject({ Subject: 'first', Branch: 'topic', IsDirty: true });
   await api.root('POST', `${STACK}/rollback`, {});
   expect(await source()).toEqual(second);
+});
+
+const omissionsOf = async (checkout: string, ...flags: string[]) =>
+  (await plan(checkout, ...flags)).Omissions?.map(({ Accept }) => Accept) ?? [];
+
+test('a squash merge and a shallow clone leave out no commit', async () => {
+  await git('laptop', 'checkout', '-b', 'feature');
+  write('laptop', { 'run.sh': 'second' });
+  await commit('laptop', 'Change the script');
+  await deploy('laptop');
+  await git('laptop', 'checkout', '-');
+  write('laptop', { 'db.conf': 'other settings' });
+  await commit('laptop', 'Change the settings');
+  expect(await omissionsOf('laptop')).toEqual([expect.stringMatching(/^commit:/)]);
+
+  // A runner that is reused has the deployed commit, but not the history between the two.
+  await git('.', 'clone', '--depth=1', '--no-single-branch', `file://${root}/laptop`, 'shallow');
+  expect(await omissionsOf('shallow')).toEqual([]);
+  await git('laptop', '-c', 'user.name=a', '-c', 'user.email=a@example.com', 'merge', '--squash', 'feature');
+  await commit('laptop', 'Merge');
+  expect(await omissionsOf('laptop')).toEqual([]);
+});
+
+test('a forgotten Compose file must be accepted or deleted, and an untracked one cannot be deleted by another clone', async () => {
+  const override = (name: string) => `services: {web: {environment: {${name}: "1"}}}`;
+  write('laptop', { 'tracked.yaml': override('A'), 'private.yaml': override('B') });
+  await git('laptop', 'add', 'tracked.yaml');
+  await commit('laptop', 'Add a file');
+  await deploy('laptop', ...['tracked.yaml', 'private.yaml'].flatMap((name) => ['-f', join(root, 'laptop', name)]));
+  await git('ci', 'pull');
+  await expect(run('ci', '--yes')).rejects.toThrow('--accept file:tracked.yaml --accept file:private.yaml');
+  await git('ci', 'rm', 'tracked.yaml');
+  expect(await omissionsOf('ci')).toEqual(['file:private.yaml']);
+  await deploy('ci', '--accept', 'file:private.yaml');
+  expect(await webEnvironment()).toEqual(['MODE=production', 'PASSWORD=hunter2']);
+});
+
+test('a value from the shell does not fall back to the default, and one error names all that is missing', async () => {
+  write('laptop', { '.env': 'PASSWORD=hunter2\nREGION=north' });
+  vi.stubEnv('MODE', 'from-the-pipeline');
+  await deploy('laptop');
+  vi.stubEnv('MODE', undefined);
+  write('ci', { password: 'of a developer' });
+  await expect(run('ci', '--yes')).rejects.toThrow('add: --accept variable:MODE --accept untracked:password');
+  await expect(run('ci', '--accept', 'variable:MODE')).rejects.toThrow('add: --accept untracked:password');
+  await deploy('ci', '--accept', 'variable:MODE', '--accept', 'untracked:password');
+  expect(await webEnvironment()).toEqual(['MODE=test', 'PASSWORD=hunter2']);
 });
 
 /** Changes variables with `--deploy`, which must read no checkout. */
@@ -1235,7 +1297,7 @@ test.each([
   await expect(env('rm', '--deploy', '--detach', '--yes', 'MODE')).rejects.toThrow('.env has a value for MODE');
   await expect(env('deploy', '--detach', '--yes')).rejects.toThrow('.env has a value for MODE');
   await expect(deploy('ci')).rejects.toThrow('add --yes');
-  await deploy('laptop', '--yes');
+  await deployAccepting('laptop');
   expect(await webEnvironment()).toContain('MODE=production');
   await applyVariables('EXTRA=3');
 });
@@ -1336,7 +1398,7 @@ test('applying a variable starts no service and no stack that was removed', asyn
 test('a partial deployment with another .env leaves no files that would complete it', async () => {
   await deploy('laptop');
   write('laptop', { '.env': 'PASSWORD=other\nMODE=production\nREGION=north' });
-  await deploy('laptop', 'db', '--yes');
+  await deployAccepting('laptop', 'db');
   await expect(applyVariables('MODE=a')).rejects.toThrow('the cluster has no Compose files');
 });
 

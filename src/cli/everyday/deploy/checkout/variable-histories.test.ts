@@ -67,7 +67,9 @@ async function deploy({ dotenv, shell, preview, environments, sources }: Deploym
   // A preview sees only the variables of the shell that are passed to it.
   const passed = Object.keys(shell).flatMap((name) => ['--pass-env', name]);
   const target = preview === undefined ? [] : ['--preview', preview, ...passed];
-  await ruche('deploy', ...project, ...target, '--pull', 'never', '--detach', '--yes');
+  // A history drops variables on purpose.
+  const accepted = NAMES.flatMap((name) => ['--accept', `variable:${name}`]);
+  await ruche('deploy', ...project, ...target, ...accepted, '--pull', 'never', '--detach', '--yes');
   const stack = preview === undefined ? 'site' : previewStackName('site', preview);
   await finish(stack);
   const [substituted, whole] = [await environmentOf(`${stack}_substituted`), await environmentOf(`${stack}_whole`)];

@@ -27,13 +27,14 @@ function createSecret(world: StackWorld, value: string): string {
 }
 
 describe('secrets', () => {
-  test('get a new version when their content changes, and a rollback mounts the old one', () => {
+  test('get a new version when their content changes, and a rollback mounts the old one if it is told to', () => {
     const world = new StackWorld();
     world.deploy([web(), service('other', 'web:1')], secret('one'));
     world.deploy([web(), service('other', 'web:1')], secret('two'));
     expect([names(world, 'secret'), mountedValue(world)]).toEqual([['shop_key', 'shop_key.v2'], 'two']);
     expect([world.taskIds('web').length, world.taskIds('other').length]).toEqual([2, 1]);
-    expect(world.rollBack()).toMatchObject({ Number: 3, Origin: 'rollback', CopyOf: 1, State: 'succeeded' });
+    const record = world.rollBack(undefined, ['secret:shop_key']);
+    expect(record).toMatchObject({ Number: 3, Origin: 'rollback', CopyOf: 1, State: 'succeeded' });
     expect(mountedValue(world)).toBe('one');
   });
 

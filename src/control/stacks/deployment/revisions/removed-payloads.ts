@@ -116,7 +116,7 @@ export function requestedPayloadCreation(
   // An invalid request must change nothing.
   afterward.add(payloadCreation(afterward, kind, spec, context).transaction);
   const [created = hidden] = afterward.byName(kind, name);
-  const isSame = equalCanonical(payloadOf(created), payloadOf(hidden));
+  const isSame = equalCanonical({ ...payloadOf(created), ID: hidden.ID }, payloadOf(hidden));
   const transaction = isSame ? showing(kind, hidden) : allOf([removal, trashing(view, kind, hidden, context.now)]);
   return { id: hidden.ID, name, transaction, warnings: [], isFinal: isSame };
 }

@@ -14,8 +14,8 @@ const db = (key: string, mount: Mount, spec: ServiceSpec = {}) =>
 
 /** Deploys the `earlier` versions one after another, and returns what the plan of the next one says about data. */
 function plan(earlier: readonly RequestedService[], next: RequestedService, world = new StackWorld()) {
-  for (const version of earlier) world.deploy([version]);
-  const { changes } = world.start([next]);
+  for (const version of earlier) world.deploy([version], { AllowsEmptyVolumes: true });
+  const { changes } = world.start([next], { AllowsEmptyVolumes: true });
   const questions = [...dataLeftBehind(world.view, 'shop', changes, []), ...dataAtRisk(world.view, changes)];
   return { questions, data: describePlannedData(world.view, changes) };
 }

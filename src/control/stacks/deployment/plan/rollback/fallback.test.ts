@@ -9,7 +9,7 @@ const db = (image: string, Source: string) =>
 
 /** Leaves a release in place that has failed because of `web`. */
 function failWith(world: StackWorld, services: Parameters<StackWorld['start']>[0]): void {
-  world.start([...services, service('web', 'slow:1')]);
+  world.start([...services, service('web', 'slow:1')], { AllowsEmptyVolumes: true });
   world.run(20);
   // A canceled rollback stops where it is.
   world.cancel();
@@ -22,7 +22,8 @@ test.each(['shop_v17', 'shop_v18'])('a failed release with %s returns to the vol
   world.deploy([db('db:15', 'shop_v15'), service('web', 'web:1')]);
   failWith(world, [db('db:17', 'shop_v17')]);
 
-  world.deploy([db('db:17', next), job('migrate', 'job:bad', { after: { db: 'healthy' } }), service('web', 'slow:1')]);
+  const migrate = job('migrate', 'job:bad', { after: { db: 'healthy' } });
+  world.deploy([db('db:17', next), migrate, service('web', 'slow:1')], { AllowsEmptyVolumes: true });
   expect([...writtenVolumes(world.named('db').Spec)]).toEqual(['shop_v17']);
   expect(world.images).toEqual({ db: 'db:17', web: 'slow:1' });
 });

@@ -27,7 +27,7 @@ test('accepts equivalent settings, and other settings under a new name', () => {
   const world = new StackWorld();
   world.deploy(app(nfs));
   expect(world.deploy(app({ ...nfs, Name: 'local' })).State).toBe('succeeded');
-  expect(world.deploy(app(moved, 'shop_data-2')).State).toBe('succeeded');
+  expect(world.deploy(app(moved, 'shop_data-2'), { AllowsEmptyVolumes: true }).State).toBe('succeeded');
 });
 
 test('accepts the settings that the previous deployment has removed', () => {

@@ -28,7 +28,7 @@ export function volumeOptionRefusals(proposed: ProposedRevision): Finding[] {
     const service = live.get(name);
     return (service === undefined ? [] : changedVolumes(view, service, Spec)).map((volume) => {
       const problem = `the volume ${volume} exists with another driver or other driver_opts, which an engine cannot change`;
-      const advice = `to get a new volume with these settings, add "name: ${volume}-2" to its definition`;
+      const advice = `to get a new volume with these settings, add "name: ${volume}-2" to its definition, and deploy with --allow-empty-volumes`;
       return finding('refusal', 'driver', name, `${name}: ${problem}; ${advice}`);
     });
   });

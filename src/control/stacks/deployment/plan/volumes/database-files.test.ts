@@ -39,16 +39,15 @@ class DatabaseWorld extends ComposeWorld {
   }
 
   /** Deploys a release such as `PostgreSQL 17`, with the paths of its official image. */
-  release(text: string, db: ServiceKeys = {}, key = 'db') {
+  release(text: string, db: ServiceKeys = {}, key = 'db', fields = {}) {
     const [database, databaseVersion] = text.split(' ') as [DatabaseName, string];
     const isVersioned = database === 'PostgreSQL' && Number(databaseVersion) >= 18;
     const volume = database === 'PostgreSQL' ? (isVersioned ? HOME : OLD_PATH) : '/var/lib/mysql';
     const dataDirectory = db.environment?.PGDATA ?? (isVersioned ? `${HOME}/${databaseVersion}/docker` : volume);
     const image = { volumes: [volume], withChangedFiles: [], database, databaseVersion, dataDirectory };
     this.volumeInputs = { ...(this.volumeInputs ?? expect.unreachable()), images: new Map([[`shop_${key}`, image]]) };
-    return this.up({
-      [key]: { image: `${database.toLowerCase()}:${databaseVersion}`, volumes: [`data:${volume}`], ...db },
-    });
+    const keys = { image: `${database.toLowerCase()}:${databaseVersion}`, volumes: [`data:${volume}`], ...db };
+    return this.up({ [key]: keys }, { fields });
   }
 }
 
@@ -186,15 +185,19 @@ test.each([
 
 test('a mount that the volume of the image would hide is refused, also while the service is stopped', () => {
   const world = worldWith('PostgreSQL 17');
-  const advice = `its data is in volume shop_data at ${HOME}; mount that at ${OLD_PATH} instead`;
+  const advice = `volume shop_data at ${HOME}; mount that at ${OLD_PATH} instead`;
   expect(() => world.release('PostgreSQL 17', { volumes: [`data:${HOME}`] })).toThrow(advice);
+  const fields = { AllowsEmptyVolumes: true };
+  expect(() => world.release('PostgreSQL 17', { volumes: [`data:${HOME}`] }, 'db', fields)).toThrow(advice);
   world.release('PostgreSQL 17', { deploy: { replicas: 0 } });
   expect(() => world.release('PostgreSQL 17', { volumes: [`data:${HOME}`] })).toThrow(advice);
 });
 
 test('a database can get another volume, and mount its former one elsewhere', () => {
   const volumes = [`files:${OLD_PATH}`, 'data:/former'];
-  expect(() => worldWith('PostgreSQL 15').release('PostgreSQL 17', { volumes })).not.toThrow();
+  const world = worldWith('PostgreSQL 15');
+  expect(() => world.release('PostgreSQL 17', { volumes })).toThrow('restore that dump');
+  expect(() => world.release('PostgreSQL 17', { volumes }, 'db', { AllowsEmptyVolumes: true })).not.toThrow();
 });
 
 test('a renamed service is compared with the data that it takes over', () => {

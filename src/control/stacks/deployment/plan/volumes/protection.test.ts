@@ -166,21 +166,19 @@ test('a placement that excludes the others keeps a service apart, with its own s
   ]);
 });
 
-test('asks before a protection ends, unless the label is off', () => {
+test('refuses to end a protection, unless the label is off', () => {
   const { Services = [], ...rest } = requestOf({ db }, { backup: '@daily' });
   expect(world.deploy(Services, rest).State).toBe('succeeded');
   expect(plan({ db }, { backup: '@daily' }).questions).toEqual([]);
-  expect(plan({ db }).questions).toEqual(['shop_db: its data will no longer have this protection: scheduled backups']);
+  expect(() => plan({ db })).toThrow('shop_db: its data would lose its scheduled backups');
   expect(plan({ db: labeled(['data:/data'], { 'ruche.backup.schedule': 'off' }) }).questions).toEqual([]);
 });
 
-test('asks before a renamed service loses the protection of its data', () => {
+test('a renamed service cannot lose the protection of its data', () => {
   const { Services = [], ...rest } = requestOf({ db }, { backup: '@daily' });
   expect(world.deploy(Services, rest).State).toBe('succeeded');
   expect(plan({ database: db }, { backup: '@daily' }).questions).toEqual([]);
-  expect(plan({ database: db }).questions).toEqual([
-    'shop_database: its data will no longer have this protection: scheduled backups',
-  ]);
+  expect(() => plan({ database: db })).toThrow('shop_database: its data would lose its scheduled backups');
 });
 
 test('asks before a group is split, unless the label accepts that', () => {

@@ -1,0 +1,41 @@
+import { mkdtempDisposable } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, test } from 'vitest';
+import { succeed } from '../../../../../test/support/command.ts';
+import { identifyRepository, remoteName } from './history.ts';
+
+test.each([
+  'https://git.example.com/team/shop.git',
+  'https://job:token@Git.Example.com/team/shop/',
+  'git@git.example.com:team/shop.git',
+  'ssh://git@git.example.com:2222/team/shop',
+])('%s names its repository without credentials', (url) => {
+  expect(remoteName(url)).toBe('git.example.com/team/shop');
+});
+
+test.each(['../shop', '/srv/shop.git', 'file:///srv/shop', 'C:\\shop'])(
+  'the local path %s names no repository',
+  (url) => {
+    expect(remoteName(url)).toBeUndefined();
+  },
+);
+
+test('a shallow clone is compared by its remotes, and forgets no root', async () => {
+  await using directory = await mkdtempDisposable(join(tmpdir(), 'ruche-history-'));
+  const at = (name: string) => join(directory.path, name);
+  const git = (name: string, ...args: string[]) =>
+    succeed('git', ['-C', at(name), '-c', 'user.name=a', '-c', 'user.email=a@example.com', ...args]);
+  for (const name of ['shop', 'blog']) {
+    await git('.', 'init', name);
+    for (const subject of [`Start the ${name}`, 'Change it']) await git(name, 'commit', '--allow-empty', '-m', subject);
+    await git(name, 'remote', 'add', 'origin', `git@git.example.com:${name}.git`);
+    await git('.', 'clone', '--depth=1', `file://${at(name)}`, `shallow-${name}`);
+    await git(`shallow-${name}`, 'remote', 'set-url', 'origin', `https://git.example.com/${name}`);
+  }
+  const deployed = await identifyRepository(at('shop'), {}, undefined);
+  expect(deployed).toEqual({ isOther: false, Roots: [expect.any(String)], Remotes: ['git.example.com/shop'] });
+  expect(await identifyRepository(at('shallow-shop'), deployed, undefined)).toEqual(deployed);
+  for (const name of ['blog', 'shallow-blog'])
+    expect(await identifyRepository(at(name), deployed, undefined)).toMatchObject({ isOther: true });
+});
