@@ -90,7 +90,9 @@ describe('a recognized database', {
       };
       const file = { services, volumes: { [volume]: {} }, secrets: { password: { file: './password' } } };
       await writeFile(join(directory, 'compose.yaml'), JSON.stringify(file));
-      return await ruche(`deploy --yes --pull never --name ${stack} -f ${directory}/compose.yaml`);
+      return await ruche(
+        `deploy --yes --allow-empty-volumes --pull never --name ${stack} -f ${directory}/compose.yaml`,
+      );
     }
 
     test('is not ready before its init script has finished', async () => {
@@ -168,7 +170,7 @@ describe('a recognized database', {
       });
       const volumes = source.startsWith('/') ? {} : { [source]: {} };
       await writeFile(join(directory, 'compose.yaml'), JSON.stringify({ services: { db }, volumes }));
-      await ruche(`deploy --yes --pull never --name plain -f ${directory}/compose.yaml`);
+      await ruche(`deploy --yes --allow-empty-volumes --pull never --name plain -f ${directory}/compose.yaml`);
     }
     const append = (row: string) => ruche('exec -n plain_db sh -c', [`echo ${row} >> /data/rows`]);
     async function restore(volume: string): Promise<void> {

@@ -81,7 +81,9 @@ describe('the version of the data', {
     await expect(deploy(NEW, [], { key: 'pg' })).rejects.toThrow('cannot open the data of PostgreSQL 15');
     await expect(deploy(NEW, ['--upgrade-data', 'pg'], { key: 'pg' })).rejects.toThrow('needs the old version running');
     await expect(deploy({ ...OLD, mount: NEW.mount })).rejects.toThrow('mount that at /var/lib/postgresql/data');
-    await expect(deploy({ ...NEW, mount: 'other:/var/lib/postgresql' }, upgrade)).rejects.toThrow(
+    const other = { ...NEW, mount: 'other:/var/lib/postgresql' };
+    await expect(deploy(other)).rejects.toThrow('--allow-empty-volumes');
+    await expect(deploy(other, [...upgrade, '--allow-empty-volumes'])).rejects.toThrow(
       'mount volume shop_data at /var/lib/postgresql instead',
     );
     expect(await state()).toBe('15|seeded');

@@ -108,7 +108,7 @@ describe('the data of Compose projects', () => {
     await ruche(project('named', ['/rows']));
     await inside('named', 'echo row > /rows/row');
     const deploy = project('named', ['data:/rows']);
-    const [, commands = ''] = /first run: (.+)/.exec(await ruche(deploy, '--dry-run')) ?? [];
+    const [, commands = ''] = /first run: (.+)/.exec(await ruche(deploy, '--dry-run').catch(String)) ?? [];
     for (const command of commands.split(' && ')) await ruche(command.replace('ruche ', '').replace('~', root));
     expect(await ruche(deploy, '--yes')).toContain('the data that is already in the volume named_data');
     expect(await inside('named', 'cat /rows/row')).toBe('row');
@@ -132,7 +132,7 @@ describe('the data of Compose projects', () => {
     write('php/.env', 'MAIL=old\n');
     expect(await ruche(deploy)).not.toContain('make Git ignore them');
     write('php/.env', 'MAIL=new\n');
-    await ruche(deploy, '--yes');
+    await ruche(deploy, '--yes --accept untracked:.env');
     expect(await inside('php', 'cat /www/.env')).toBe('MAIL=new');
   });
 

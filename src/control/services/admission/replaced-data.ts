@@ -25,6 +25,7 @@ import type { View } from '../../../store/index.ts';
 import {
   hasRun,
   hostnameOfData,
+  implicitMounts,
   isLeftBehind,
   mayHaveData,
   mountsOf,
@@ -34,7 +35,7 @@ import {
 import { isReturn } from './origin.ts';
 import type { ProposedWrite, Violation } from './rule.ts';
 
-/** Two mounts at one path, before and after a write. */
+/** The mounts of one piece of data, before and after a write. */
 interface Replacement {
   readonly live: ServiceSpec;
   readonly spec: ServiceSpec;
@@ -47,7 +48,8 @@ export function replacedData({ view, origin, live, spec, plan }: ProposedWrite):
   if (live === undefined || plan?.allowsEmptyVolumes) return [];
   return [...potentialDataMounts(live.Spec), ...networkVolumeMounts(live.Spec)].flatMap((mount) => {
     const path = targetOf(mount);
-    const successor = mountsOf(spec).find((other) => targetOf(other) === path);
+    const atPath = mountsOf(spec).find((other) => targetOf(other) === path);
+    const successor = atPath ?? (mount === databaseMountOf(live.Spec) ? declaredDatabaseMount(spec) : undefined);
     if (successor === undefined || hasSameData(mount, successor) || !hasData(view, live, mount)) return [];
     const isOtherSource = sourceOf(successor) !== sourceOf(mount);
     const isFilled = isOtherSource && isPrepared(view, successor) && !plan?.emptyPaths.has(dataNameOf(successor));
@@ -59,15 +61,21 @@ export function replacedData({ view, origin, live, spec, plan }: ProposedWrite):
       : `Deploy the project with "${COMMAND.deploy}". To run without that data, first remove the mount in an update of its own`;
     const keep = (next: ServiceSpec) => withMount(next, mount);
     // The volume of a project's directory comes with labels and files of its own revision.
-    const canKeep = !isProjectDirectory(live.Spec, mount) && !isProjectDirectory(spec, successor);
+    const isOfProject = isProjectDirectory(live.Spec, mount) || isProjectDirectory(spec, successor);
     return {
       code: 'data-at-risk',
-      problem: isReturn(origin) ? change : `${change}. ${optOut}`,
+      problem: isReturn(origin) ? change : `${change}\n    ${optOut}`,
       accept: `data:${spec.Name}`,
-      ...(canKeep && { keep }),
+      ...(atPath !== undefined && !isOfProject && { keep }),
       keptNote: `${path} keeps ${sourceOf(mount)}, which has its newest data`,
     };
   });
+}
+
+/** A new major version of a database may have its data at another path. If the file mounts nothing there, `planDatabases` refuses. */
+function declaredDatabaseMount(spec: ServiceSpec): Mount | undefined {
+  const mount = databaseMountOf(spec);
+  return mount !== undefined && implicitMounts(spec).includes(mount) ? undefined : mount;
 }
 
 export function hasSameData(a: Mount, b: Mount): boolean {
@@ -107,7 +115,7 @@ function describeSuccessor(view: View, replacement: Replacement): string {
   }
   const moved = mountsOf(spec).find((other) => hasSameData(mount, other));
   if (moved !== undefined)
-    return `${outcome}; its data is in ${sourceOf(mount)} at ${targetOf(moved)}; mount that at ${targetOf(mount)} instead`;
+    return `${outcome}; its data is in ${sourceOf(mount)} at ${targetOf(moved)}; mount that at ${targetOf(successor)} instead`;
   const commands = copyCommands(view, replacement, !hasOlderData);
   const purpose = hasOlderData ? 'only to replace that with the current data' : 'to take it along';
   return commands === undefined ? outcome : `${outcome}; ${purpose}, first run: ${commands}`;

@@ -200,6 +200,11 @@ test('a database can get another volume, and mount its former one elsewhere', ()
   expect(() => world.release('PostgreSQL 17', { volumes }, 'db', { AllowsEmptyVolumes: true })).not.toThrow();
 });
 
+test('a database does not start empty because both its volume and the path of its data change', () => {
+  const world = worldWith('PostgreSQL 17');
+  expect(() => world.release('PostgreSQL 18', { volumes: [`files:${HOME}`] })).toThrow('--allow-empty-volumes');
+});
+
 test('a renamed service is compared with the data that it takes over', () => {
   const world = worldWith('PostgreSQL 17');
   expect(() => world.release('PostgreSQL 15', {}, 'pg')).toThrow('cannot open the data of PostgreSQL 17');
