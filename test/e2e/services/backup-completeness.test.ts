@@ -36,7 +36,7 @@ describe('complete backups', { ...requiresRestic, ...requiresBtrfs, timeout: 300
     };
     await writeFile(join(directory, 'compose.yaml'), JSON.stringify(project));
     const { status, stdout, stderr } = await tryRuche(
-      `deploy --yes --pull never --name ${stack} -f ${directory}/compose.yaml`,
+      `deploy --yes --allow-empty-volumes --pull never --name ${stack} -f ${directory}/compose.yaml`,
     );
     expect(status, stderr).toBe(0);
     return stdout + stderr;

@@ -63,7 +63,7 @@ describe('PostgreSQL on a Docker Engine', {
     await sql('insert into orders values (1)');
     await ruche('scale shop_db=0');
     await ruche('backup now shop_db --dump');
-    await deploy(18, 'other');
+    await deploy(18, 'other', '--allow-empty-volumes');
     await ruche('volume restore shop_db --snapshot latest --volume shop_other --yes');
     expect(await describeData()).toBe('18|500501');
   });

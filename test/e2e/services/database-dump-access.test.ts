@@ -87,7 +87,11 @@ describe('the restore of a dump', { ...requirements, timeout: 400_000 }, () => {
 
     test('starts a later version without the setting that it does not know', async () => {
       await importOfficialPostgres(socket(), 18);
-      await deploy('tuned', { ...db, image: 'postgres:18', volumes: ['second:/var/lib/postgresql'] });
+      await deploy(
+        'tuned',
+        { ...db, image: 'postgres:18', volumes: ['second:/var/lib/postgresql'] },
+        '--allow-empty-volumes',
+      );
       await ruche(`volume restore tuned_db --snapshot ${saved} --volume tuned_second --yes --accept-data-loss`);
       await expectNarrowedAccess();
       expect(await shell('grep vacuum_defer $PGDATA/postgresql.auto.conf')).toMatch(/^# rejected by this version: /);

@@ -216,8 +216,8 @@ describe('volumes with snapshots', skipUnless(existsSync('/usr/bin/btrfs'), 'btr
     expect(await observe()).toEqual(['note', 'upload', 'v2', BTRFS, BTRFS]);
   });
 
-  test('a deployment that removes the label converts the data back', async () => {
-    await deploy('v3', {}, '/anonymous');
+  test('a deployment that turns the label off converts the data back', async () => {
+    await deploy('v3', { [LABEL]: 'off' }, '/anonymous');
     const plain = expect.not.stringContaining(BTRFS);
     expect(await observe()).toEqual(['note', 'upload', 'v3', plain, plain]);
   });

@@ -43,7 +43,7 @@ describe('the seal', () => {
     const labels = { 'ruche.http.host': 'shop.test', 'ruche.http.port': '80', 'traefik.enable': 'true' };
     const { Spec, Networks, Payloads } = seal(
       {
-        ports: ['8080:81'],
+        ports: ['0.0.0.0:8080:81'],
         dns: ['192.0.2.1'],
         volumes: ['data:/data'],
         secrets: ['key'],

@@ -151,7 +151,7 @@ describe('the way back', () => {
 
   test('is closed if the release has served from another volume', () => {
     const world = running(web('web:1', VOLUME));
-    const { State, Notes } = world.deploy([web('bad:1', mounting('shop_other'))]);
+    const { State, Notes } = world.deploy([web('bad:1', mounting('shop_other'))], { AllowsEmptyVolumes: true });
     expect([State, Notes?.[0]]).toEqual(['failed', expect.stringContaining('runs on other volumes')]);
   });
 
