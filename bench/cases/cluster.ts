@@ -5,7 +5,7 @@ import { parseSize } from '../cluster/size.ts';
 import { overlayWorkload, plainWorkload } from '../cluster/workloads.ts';
 import type { Bench } from '../runner/bench.ts';
 
-const BASELINE_RELEASE = '0.6.0';
+const BASELINE_RELEASE = '0.7.0';
 
 /**
  * Drives three real managers and many simulated workers with the docker CLI. It creates the tasks, rolls them,

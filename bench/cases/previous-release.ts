@@ -5,7 +5,7 @@ import { type Result, summarize } from '../runner/statistics.ts';
 import { SweepNode } from '../sweep/node.ts';
 import { createNetwork, rollService, startService } from '../sweep/services.ts';
 
-const RELEASE = '0.6.0';
+const RELEASE = '0.7.0';
 const REPLICAS = { full: 100, quick: 20 };
 const ROUNDS = 4;
 const SERVICE = { name: 'web', network: 'overlay', ports: [8080] };

@@ -10,7 +10,7 @@ import { type Client, type Scenario, scenariosOf } from '../release/scenarios.ts
 import { type Bench, type BenchOptions, takeRounds } from '../runner/bench.ts';
 import { type Result, summarize } from '../runner/statistics.ts';
 
-const RELEASE = '0.6.0';
+const RELEASE = '0.7.0';
 const FULL = { rounds: 3, megabytes: 300 };
 const QUICK = { rounds: 1, megabytes: 30 };
 /** The first change can pay for something that later ones reuse. */

@@ -132,7 +132,7 @@ export class Proxies {
   /** Starts the proxy of the previous release from its sources, with the current dependencies. */
   async startPreviousRuche(): Promise<RunningProxy> {
     const sources = join(this.#directory, 'previous');
-    await extractRelease('0.6.0', sources);
+    await extractRelease('0.7.0', sources);
     await symlink(resolve('node_modules'), join(sources, 'node_modules'));
     const modules = ['src/ingress/index.ts', 'test/support/ingress/records.ts'];
     const [ingress, records] = await Promise.all(modules.map((path) => import(join(sources, path))));

@@ -29,7 +29,6 @@ import {
   openNodeVolumes,
   openVolumePool,
   ownerName,
-  readFeatureLevel,
   requireSameEngine,
   requireSupportedLevel,
   SpaceRequests,
@@ -108,7 +107,6 @@ async function start(
     reclaimSpace: space.reclaimSpace,
     // Builds arrive through the API, which opens after the swarm node.
     clusterImages: (): ImagesPort | undefined => swarm.imageCopies(),
-    readFeatureLevel: () => readFeatureLevel(configuration.stateDirectory),
   };
   const node = await openEngine(engineContext, (source) =>
     apiSocket.resolveBindSource(locateHostPath(configuration, source)).then(viewerSocket.resolveBindSource),

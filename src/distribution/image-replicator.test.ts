@@ -13,7 +13,6 @@ import { clusterObject, nodeObject, put, serviceObject, taskObject, write } from
 import { SECOND_COPY_WAIT_MS, uploadCreation } from '../control/index.ts';
 import { createLog } from '../daemon/log.ts';
 import { computeDigest, digestHex, type ImageSource, parseDigest, ReplicaStore } from '../images/index.ts';
-import { LEVEL_0_7 } from '../model/index.ts';
 import type { Peers } from '../rpc/index.ts';
 import { Store } from '../store/index.ts';
 import { ImageReplicas, UNUSED_COPY_GRACE_MS } from './image-replicas.ts';
@@ -305,8 +304,6 @@ test('replicate resolves when a second manager has a copy', async () => {
 });
 
 test('replicate for a deployment resolves when the catalog has the first copy', async () => {
-  const swarm = clusterObject();
-  write(store, [put('cluster', { ...swarm, Internal: { ...swarm.Internal, FeatureLevel: LEVEL_0_7 } })]);
   await Promise.all([managers.b.replicator.stop(), managers.c.replicator.stop()]);
   await managers.a.replicator.replicate(v1.id, signal, 1);
   expect(entry(v1.id)?.Copies).toEqual([idOf('a')]);

@@ -20,7 +20,7 @@ import {
   uploadExpiry,
 } from '../control/index.ts';
 import type { Manager } from '../manager/index.ts';
-import { hasFeatureLevel, LEVEL_0_7, localImageIds, type NodeId } from '../model/index.ts';
+import { localImageIds, type NodeId } from '../model/index.ts';
 import type { Changed, Commit, Transaction } from '../store/index.ts';
 import type { ImageReplicas } from './image-replicas.ts';
 
@@ -110,11 +110,8 @@ export class ImageReplicator {
     if (manager === undefined || availableManagers(manager.view()).length < 2) return;
     for (const [image, until] of this.#slowCopies) if (clock.now() >= until) this.#slowCopies.delete(image);
     if (this.#slowCopies.has(id)) return;
-    const needsOnlyEntry = copies === 1 && hasFeatureLevel(manager.view(), LEVEL_0_7);
     const condition = () =>
-      needsOnlyEntry
-        ? manager.view().get('replicatedImage', id) !== undefined
-        : isReplicationSettled(manager.view(), id);
+      copies === 1 ? manager.view().get('replicatedImage', id) !== undefined : isReplicationSettled(manager.view(), id);
     const watch = (check: () => void) => manager.watch(check);
     await waitUntil({ clock, signal, timeoutMs: SECOND_COPY_WAIT_MS, condition, watch });
     if (!signal.aborted && !condition()) this.#slowCopies.set(id, clock.now() + SECOND_COPY_COOLDOWN_MS);

@@ -11,12 +11,10 @@ import {
   buildKey,
   type ClusterImage,
   digestOfReference,
-  hasFeatureLevel,
   type ImageOrigin,
   type ImagePin,
   type ImageUpload,
   isFromRegistry,
-  LEVEL_0_7,
   type Node,
   type NodeId,
   ociArchitecture,
@@ -237,7 +235,6 @@ export class ManagerImageResolver implements ImageResolver {
   async #pinWith(credentials: PullCredentials | undefined, query: ImageQuery, signal: AbortSignal): Promise<ImagePin> {
     const pin = { Source: 'registry', Digest: await this.#resolveWith(credentials, query, signal) } as const;
     if (query.lastPin?.Source === 'registry' && query.lastPin.Digest === pin.Digest) return query.lastPin;
-    if (!hasFeatureLevel(this.#options.view(), LEVEL_0_7)) return pin;
     const image = pinnedReference(query.reference, pin, undefined);
     try {
       const Images = await this.#listImages(image, credentials, signal);

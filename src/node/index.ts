@@ -28,7 +28,7 @@ export { awaitHandover, readHandover } from './lifecycle/handover.ts';
 export { joinAt } from './lifecycle/join.ts';
 export { KnownManagers } from './lifecycle/known-managers.ts';
 export { rucheVersion } from './lifecycle/node-description.ts';
-export { readFeatureLevel, requireSameEngine, requireSupportedLevel } from './lifecycle/preflight.ts';
+export { requireSameEngine, requireSupportedLevel } from './lifecycle/preflight.ts';
 export { RoleReconciler, type RoleReconcilerOptions, type RunningComponent } from './lifecycle/role-reconciler.ts';
 export { isManagerNow } from './lifecycle/role-requests.ts';
 export { SwarmNode } from './lifecycle/swarm-node.ts';

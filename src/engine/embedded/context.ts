@@ -59,8 +59,6 @@ export interface EngineContext {
   readonly runc: Runtime;
   readonly crun: Runtime;
   readonly crunCopy: CrunCopy;
-  /** See `EmbeddedEngineOptions`. */
-  readonly mayUseCrun: () => Promise<boolean>;
   readonly launcher: Launcher;
   readonly cgroups: Cgroups;
   readonly exits: ExitDirectory;

@@ -53,8 +53,6 @@ export interface EmbeddedEngineOptions {
   readonly taskRuntime?: RuntimeSetting;
   /** The directories in which crun may be installed, in the format of `PATH`. Defaults to the system's. */
   readonly crunSearchPath?: string;
-  /** Called before each start that could use crun. If it returns false, that start uses runc. */
-  readonly mayUseCrun?: () => Promise<boolean>;
   /** Defaults to `json-file` without options. */
   readonly logDefaults?: LogDefaults;
   /** Receives the logs of task containers when they are removed. It must be on the file system of `stateDirectory`. */
@@ -135,7 +133,6 @@ export async function createContext(options: EmbeddedEngineOptions): Promise<Eng
     runc: new Runtime({ name: 'runc', path: host.runcPath, root: directories.runc }, launcher),
     crun: new Runtime({ name: 'crun', path: crun.path, root: directories.runc }, launcher),
     crunCopy: crun,
-    mayUseCrun: options.mayUseCrun ?? (async () => true),
     launcher,
     cgroups,
     exits: new ExitDirectory(directories.exits, new MemoryExits(join(runDirectory, 'exit')), directories.runc),

@@ -21,11 +21,6 @@ export async function requireSameEngine(configuration: Pick<NodeConfig, 'stateDi
   }
 }
 
-/** Returns the last feature level that this node has seen in its cluster, if any. */
-export async function readFeatureLevel(stateDirectory: string): Promise<number | undefined> {
-  return (await readIfValid(new SwarmDirectory(stateDirectory).memberFile))?.featureLevel;
-}
-
 /**
  * Rejects if this version does not support the swarm's feature level.
  *

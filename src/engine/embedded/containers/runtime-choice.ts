@@ -10,11 +10,10 @@ export function runtimeOf(context: EngineContext, record: ContainerRecord): Runt
 }
 
 /** Chooses the runtime for a container's next run. */
-export async function chooseRuntime(context: EngineContext, record: ContainerRecord): Promise<RuntimeName> {
+export function chooseRuntime(context: EngineContext, record: ContainerRecord): RuntimeName {
   if (context.crunCopy.versionInUse === undefined) return 'runc';
   const { appArmorProfile, noNewPrivileges } = resolveProcessPrivileges(context.host, record.create);
   const hasUserNamespace = record.hasUserNamespace === true;
   const hasAppArmorProfile = appArmorProfile !== undefined;
-  if (!suitsCrun({ hasUserNamespace, hasAppArmorProfile, noNewPrivileges })) return 'runc';
-  return (await context.mayUseCrun()) ? 'crun' : 'runc';
+  return suitsCrun({ hasUserNamespace, hasAppArmorProfile, noNewPrivileges }) ? 'crun' : 'runc';
 }

@@ -268,7 +268,7 @@ async function startLocked(
   else if (before.kind === 'exited') await removeRunFiles(context, container);
   const { bootId } = context.host;
   const state = { kind: 'starting', bootId, at: timestamp(wallTime(context.clock)) } as const;
-  const runtime = await chooseRuntime(context, record);
+  const runtime = chooseRuntime(context, record);
   await container.amend({ state, runtime, ...(restartCount !== undefined && { restartCount }) });
   try {
     const { linked } = await network;

@@ -13,7 +13,6 @@ import {
 import { type ImageArchives, type ImageLookup, type ResolveBindSource, toTaggedImage } from '../../../engine/index.ts';
 import { NodeTaskLogs } from '../../../engine/task-logs/index.ts';
 import { type ImageEvent, type Images, openImages } from '../../../images/index.ts';
-import { LEVEL_0_7 } from '../../../model/index.ts';
 import { type ReclaimSpace, readBoot } from '../../../os/index.ts';
 import { embeddedVolumeEngine, removePooledData, type VolumePool } from '../../../volumes/index.ts';
 import type { EngineContext, NodeConfig } from '../../context.ts';
@@ -35,7 +34,6 @@ export async function openEmbedded(
     readonly reclaimSpace: ReclaimSpace;
     /** Returns undefined outside a swarm. */
     readonly clusterImages: () => ClusterImages | undefined;
-    readonly readFeatureLevel: () => Promise<number | undefined>;
   },
   resolveBindSource: ResolveBindSource,
 ): Promise<HostEngine> {
@@ -74,8 +72,6 @@ export async function openEmbedded(
     version: engineVersion(context.version),
     labels: configuration.labels,
     taskRuntime: configuration.taskRuntime,
-    // Until then, the node can return to version 0.6, which could not enter or check a container of crun.
-    mayUseCrun: async () => ((await context.readFeatureLevel()) ?? 0) >= LEVEL_0_7,
     logDefaults: { driver: configuration.logDriver, options: configuration.logOptions },
     logArchive: archive,
     resolveBindSource,
