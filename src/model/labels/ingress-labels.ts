@@ -84,7 +84,7 @@ export const ingressLabels = {
     type: routeWaitType,
     defaultText: '30s',
     description:
-      'Sets how long a request waits while a release, a restart, a move or a drain leaves the route without a task. With off, it gets status 503 immediately.',
+      'Sets how long a request waits while a release, a restart, a drain or an operation on volumes leaves the route without a task. With off, it gets status 503 immediately.',
   },
   'ruche.http.allow': {
     ...routeOption,

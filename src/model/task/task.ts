@@ -193,7 +193,7 @@ export interface TaskInternal extends InternalMeta {
   /** Set on a running task that is to stop before its replacement starts. Read it with `currentPreparation`. */
   readonly Preparation?: Preparation;
   /**
-   * Set on a task with clients that replaces another in a release, a rollback, a restart, a move or a drain. `announcementJob`
+   * Set on a task with clients that replaces one which the cluster has chosen to stop. See `stopAndReplace`. `announcementJob`
    * removes it once the task runs, and the nodes on its networks have acknowledged that.
    */
   readonly IsPlanned?: true;

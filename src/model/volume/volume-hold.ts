@@ -17,8 +17,6 @@ export interface VolumeHold extends Meta {
     readonly UpdatesTasks?: true;
     /** Stops each task only after the held tasks that depend on it. A failover cannot wait for those, because they may hang. */
     readonly StopsInOrder?: true;
-    /** Stops the tasks in that order too, but not as a planned change, so no request waits for them. */
-    readonly IsRestore?: true;
     /** Completes the status of a waiting task, "waiting for …". */
     readonly Reason: string;
   };

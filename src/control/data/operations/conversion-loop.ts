@@ -9,7 +9,7 @@ import { eachInSteps } from '../../runtime/steps.ts';
 import { type Decision, settled, Worklist } from '../../runtime/worklist.ts';
 import { allOf, unchanged } from '../../runtime/writes.ts';
 import { conversionState } from '../../volumes/records/index.ts';
-import { planConversion } from './conversion.ts';
+import { planConversion, withRelatedVolumes } from './conversion.ts';
 import { isTemporaryRejection, operationCreation } from './requests.ts';
 
 /**
@@ -56,11 +56,11 @@ function decide(view: View, id: string, { now, random }: LoopContext): Decision 
   if (conversion.state === 'done') return settled;
   const waiting = { transactions: [], recheckAt: now + STEP_INTERVAL_MS };
   if (conversion.state !== 'due' || isRolling(service)) return waiting;
-  const { records } = conversion;
-  const node = view.get('node', records[0].NodeID);
+  const node = view.get('node', conversion.records[0].NodeID);
   // Wait until the node has marked each volume with its record. Until then, it has not reported whether the volume is
   // in the pool.
-  if (node?.Status.State !== 'ready' || records.some(({ State }) => State !== 'marked')) return waiting;
+  if (node?.Status.State !== 'ready' || conversion.records.some(({ State }) => State !== 'marked')) return waiting;
+  const records = withRelatedVolumes(view, node, conversion.records);
   try {
     const creation = operationCreation(view, newId(random), planConversion(view, service, node, records), now);
     const preconditions = [

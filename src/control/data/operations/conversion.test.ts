@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { operationJob } from '../../../../test/support/control/operation-job.ts';
 import { job, web } from '../../../../test/support/control/specs.ts';
 import { World } from '../../../../test/support/control/world.ts';
-import type { OperationPhase, ServiceId } from '../../../model/index.ts';
+import { isAwaitedReplacement, type OperationPhase, type ServiceId } from '../../../model/index.ts';
 import { withConversion } from '../../stacks/deployment/rollout/volume-conversions.ts';
 import { runCreation } from '../../stacks/run/index.ts';
 import { findVolumeRecord, listOperations, volumeCheckJob, volumeReset } from '../../volumes/records/index.ts';
@@ -17,6 +17,7 @@ const TaskTemplate = {
 function start(labels: Record<string, string> = PLAIN) {
   const world = new World();
   const node = world.addNode();
+  world.createNetwork({ Name: 'ingress', Ingress: true });
   const db = world.createService(web(1, { Name: 'db', Labels: labels, TaskTemplate })).ID;
   world.run(10);
   const relabel = (Labels: Record<string, string>, id = db) => {
@@ -82,6 +83,28 @@ test('stops every user only after the copy, and records where the data is', () =
   expect(operations()).toHaveLength(1);
   relabel(PLAIN, sharer);
   expect(stored().Spec.Volumes).toEqual([{ Volume: { Name: 'data', Labels: {} } }]);
+});
+
+test('requests wait while a conversion stops a service with a route', () => {
+  const route = { 'ruche.http.host': 'shop.test', 'ruche.http.port': '80' };
+  const { world, db, relabel, reach } = start({ ...PLAIN, ...route });
+  relabel({ ...SNAPSHOTS, ...route });
+  reach('finishing');
+  expect([...world.view.tasksOfService(db)].filter(isAwaitedReplacement)).toHaveLength(1);
+});
+
+test('one conversion has all due volumes of the services that it stops', () => {
+  const { world, db, operations, stored, reach } = start();
+  const Mounts = ['data', 'logs'].map((Source) => ({ Type: 'volume' as const, Source, Target: `/${Source}` }));
+  const template = { ContainerSpec: { Image: 'web:1', Mounts } };
+  const sharer = world.createService(web(1, { Name: 'sharer', Labels: PLAIN, TaskTemplate: template })).ID;
+  world.run(10);
+  for (const id of [db, sharer]) world.updateService(id, (spec) => ({ ...spec, Labels: SNAPSHOTS }));
+  world.run(3);
+  reach('complete');
+  world.run(10);
+  expect(operations()).toHaveLength(1);
+  expect(stored().Spec.Volumes.map(({ Volume }) => Volume.Name)).toEqual(['data', 'logs']);
 });
 
 test.each(['staging', 'finishing'] as const)('a failure while %s leaves the old data in use', (phase) => {

@@ -8,6 +8,7 @@ import {
   equalCanonical,
   hasSnapshots,
   isJob,
+  MAX_OPERATION_VOLUMES,
   type Node,
   type Service,
   STACK_LABEL,
@@ -22,6 +23,9 @@ import {
   dataRelocation,
   findUnheldTask,
   findVolumeRecord,
+  isMisplaced,
+  isPooledByStack,
+  placedVolumeOf,
   placeOf,
   type Replica,
   replicasWithVolumes,
@@ -35,11 +39,13 @@ import type { OperationPlan, Verdict } from './steps.ts';
 type Spec = VolumeOperation['Spec'];
 type Writer = Pick<Replica, 'service' | 'slot'>;
 
-/** A volume belongs in the pool if any replica that writes to it has snapshots. */
-function belongsInPool(name: string, replicas: readonly Writer[], node: Node): boolean {
-  return replicas.some(
-    (replica) =>
-      hasSnapshots(replica.service.Spec) && dataMountsOn(replica, node).some(({ Source }) => Source === name),
+/** A volume belongs in the pool if any replica that writes to it has snapshots, or gets them from the current deployment. */
+function belongsInPool(view: View, name: string, replicas: readonly Writer[], node: Node): boolean {
+  const writers = replicas.filter((replica) => dataMountsOn(replica, node).some(({ Source }) => Source === name));
+  if (writers.some(({ service }) => hasSnapshots(service.Spec))) return true;
+  if (node.Description?.Internal?.PoolUnsupported) return false;
+  return writers.some(({ service, slot }) =>
+    isPooledByStack(view, service.Spec.Labels?.[STACK_LABEL], { name, node, slots: [slot] }),
   );
 }
 
@@ -54,7 +60,7 @@ export function withStorage(view: View, spec: Spec, node: Node): Spec {
     return service === undefined ? [] : { service, slot };
   });
   const Volumes = spec.Volumes.map((entry) =>
-    belongsInPool(entry.Volume.Name, writers, node)
+    belongsInPool(view, entry.Volume.Name, writers, node)
       ? { ...entry, Volume: { ...entry.Volume, IsPooled: true as const } }
       : entry,
   );
@@ -70,6 +76,30 @@ function usersOf(view: View, node: Node, names: readonly string[]): Replica[] {
 
 const isHeld = ({ service }: Replica) => !isJob(service.Spec);
 const keysOf = (replicas: readonly Replica[]) => replicas.map(({ key }) => key).sort();
+
+/**
+ * Adds the other volumes of the tasks that stop for a conversion, if those have to be converted too. A deployment writes
+ * its services one by one, so a service with a shared volume would otherwise stop again for each of them.
+ */
+export function withRelatedVolumes(view: View, node: Node, due: readonly VolumeRecord[]): VolumeRecord[] {
+  const records = new Map(due.map((record) => [record.Name, record]));
+  // The iteration also visits the entries that it adds.
+  for (const name of records.keys()) {
+    const mounts = usersOf(view, node, [name]).flatMap((user) => volumeMountsOn(user, node));
+    for (const { Source = '' } of mounts) {
+      const record = findVolumeRecord(view, node.ID, Source);
+      if (record?.State === 'marked' && records.size < MAX_OPERATION_VOLUMES && awaitsConversion(view, record))
+        records.set(Source, record);
+    }
+  }
+  return [...records.values()];
+}
+
+function awaitsConversion(view: View, record: VolumeRecord): boolean {
+  if (isMisplaced(view, record)) return true;
+  const isWritten = record.Claims.length > 0;
+  return isWritten && !record.IsPooled && isPooledByStack(view, record.Stack, placedVolumeOf(view, record));
+}
 
 /**
  * Plans the conversion of the given volumes of a node: those in the btrfs pool become plain directories, and the others

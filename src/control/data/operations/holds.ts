@@ -36,22 +36,21 @@ function holdsOf(operation: VolumeOperation): Map<string, VolumeHold['Spec']> {
   const holds = new Map<string, VolumeHold['Spec']>();
   if (Status.Phase === 'staging' || !isChangingData(operation)) return holds;
   const Reason = `${nameOfOperation(operation)} of ${subjectOfOperation(operation)}`;
-  if (Source.Kind === 'node') return holds.set(ID, { Slots: HeldSlots, StopsInOrder: true, Reason });
+  if (Source.Kind === 'standby') return holds.set(ID, { Slots: HeldSlots, Reason });
+  const inOrder = { StopsInOrder: true, Reason } as const;
   if (Source.Kind === 'upgrade') {
     const { ClientSlots } = Source;
     const Slots = [...new Set([...HeldSlots, ...ClientSlots])];
-    if (Status.Phase !== 'opening') holds.set(ID, { Slots, UpdatesTasks: true, StopsInOrder: true, Reason });
-    return holds.set(`${ID}:clients`, { Slots: ClientSlots, StopsInOrder: true, Reason });
+    if (Status.Phase !== 'opening') holds.set(ID, { Slots, UpdatesTasks: true, ...inOrder });
+    return holds.set(`${ID}:clients`, { Slots: ClientSlots, ...inOrder });
   }
-  if (Source.Kind === 'standby' || Source.Kind === 'conversion') return holds.set(ID, { Slots: HeldSlots, Reason });
-  const restore = { IsRestore: true, Reason } as const;
-  if (Source.Kind !== 'dump') return holds.set(ID, { Slots: HeldSlots, ...restore });
+  if (Source.Kind !== 'dump') return holds.set(ID, { Slots: HeldSlots, ...inOrder });
 
   // The replica that loads a dump starts and stops while its clients stay held, so they have a hold of their own.
   const loader = slotKey(Source.ServiceID, { kind: 'slot', slot: Source.Slot });
-  if (!LOADER_RUNS_IN.includes(Status.Phase)) holds.set(ID, { Slots: [loader], ...restore });
+  if (!LOADER_RUNS_IN.includes(Status.Phase)) holds.set(ID, { Slots: [loader], ...inOrder });
   const Slots = HeldSlots.filter((key) => key !== loader);
-  return holds.set(`${ID}:clients`, { Slots, ...(Stack !== undefined && { Stack, ExemptSlot: loader }), ...restore });
+  return holds.set(`${ID}:clients`, { Slots, ...(Stack !== undefined && { Stack, ExemptSlot: loader }), ...inOrder });
 }
 
 /**

@@ -10,19 +10,16 @@ import {
 import type { Changed, Transaction, View } from '../../../store/index.ts';
 import { stopByChoice } from '../../replicas/budget/index.ts';
 import {
-  asReplaced,
-  createTask,
   isKnownToRun,
   isLive,
   isNewer,
   isPrimary,
-  letsRequestsWait,
   mayStillRun,
   placementChanged,
-  put,
   slotRefOf,
   specUnchanged,
   startDelayFor,
+  stopAndReplace,
   taskUnchanged,
 } from '../../replicas/tasks/index.ts';
 import { Dependents } from '../../runtime/dependents.ts';
@@ -168,17 +165,15 @@ function isSteady(view: View, relations: Relations): boolean {
 
 function replace(view: View, { service, task }: Violation, context: LoopContext): Transaction {
   const startDelay = startDelayFor(view, task, context.now, 0);
-  const isPlanned = isKnownToRun(view, task) && letsRequestsWait(view, service, [task]);
+  const cause = isKnownToRun(view, task) ? 'choice' : 'failure';
   const hasSibling = [...view.tasksOfSlot(service.ID, task.Slot)].some(
     (other) => other.ID !== task.ID && isLive(other),
   );
   // During a start-first update, the slot already has the task that takes over.
-  const replacement = hasSibling
-    ? []
-    : [createTask(service, { slotRef: slotRefOf(task), startDelay, isPlanned }, context)];
+  const successor = hasSibling ? undefined : { slotRef: slotRefOf(task), startDelay };
   return {
     preconditions: [taskUnchanged(task), specUnchanged(service)],
-    changes: [put(asReplaced(view, service, task, isPlanned)), ...replacement],
+    changes: stopAndReplace(view, { service, cause, replaced: [task], successor }, context),
   };
 }
 

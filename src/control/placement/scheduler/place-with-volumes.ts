@@ -3,16 +3,14 @@ import { rebuildsVolumes, type Service, type Task, type VolumeNotice } from '../
 import type { Precondition, View } from '../../../store/index.ts';
 import { jobsToRepeat } from '../../replicas/state/index.ts';
 import {
-  asReplaced,
   asUnprepared,
   isDirty,
-  letsRequestsWait,
   newestOf,
   PENDING_MESSAGE,
   prepareReplacement,
-  put,
   replaceTask,
   specUnchanged,
+  stopAndReplace,
   taskUnchanged,
   withPreparation,
 } from '../../replicas/tasks/index.ts';
@@ -95,15 +93,9 @@ function stopPredecessors(
     const rejection = replaceTask(task, asUnprepared(task, preparation, context));
     return { transactions: [allOf([rejection, replaceTask(old, withPreparation(old, undefined))])] };
   }
-  const noted = withNotice(task, noticeOf('stop-first', view, service, plan));
-  const isPlanned = letsRequestsWait(view, service, plan.tasks);
-  const stopped = plan.tasks.map((each) => put(asReplaced(view, service, each, isPlanned)));
-  const changes = [put(isPlanned ? asPlanned(noted) : noted), ...stopped];
+  const successor = withNotice(task, noticeOf('stop-first', view, service, plan));
+  const changes = stopAndReplace(view, { service, cause: 'choice', replaced: plan.tasks, successor }, context);
   return { transactions: [{ preconditions: [taskUnchanged(task), ...plan.tasks.map(taskUnchanged)], changes }] };
-}
-
-function asPlanned(task: Task): Task {
-  return { ...task, Internal: { ...task.Internal, IsPlanned: true } };
 }
 
 function placeAnywhere(

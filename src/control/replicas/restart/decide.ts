@@ -6,6 +6,7 @@ import {
   maxUnavailable,
   type Node,
   restartPolicy,
+  runningSince,
   type Service,
   specVersionOfSlot,
   type Task,
@@ -19,12 +20,10 @@ import { AvailabilityBudget, BUDGET_POLL_MS, stopByChoice } from '../budget/inde
 import { evictionTime } from '../eviction-pause/index.ts';
 import { ranWithoutDependency } from '../state/index.ts';
 import {
-  asReplaced,
   blockingConditions,
   cachedToleratedConditions,
   canMigrateStartFirst,
   checkStartDelay,
-  createTask,
   currentPreparation,
   desiredStateAfterStart,
   findCompletion,
@@ -39,19 +38,17 @@ import {
   isMigrating,
   isTiedToData,
   keptCompletion,
-  letsRequestsWait,
   mayRunGlobal,
   migratesOnlyIfListening,
   needsStopReport,
   newestOf,
-  passesOnWait,
-  put,
   replaceTask,
   type StartDelay,
   shouldRestart,
   slotRefOf,
   specUnchanged,
   startDelayFor,
+  stopAndReplace,
   stopTask,
   taskSpec,
   tasksInSlot,
@@ -210,20 +207,22 @@ function replace(
   const isRestart = endedOnItsOwn(task) && hasSameSpec && !isExcused;
   const preparation = currentPreparation(view, task);
   const moveTo = preparation?.State === 'done' ? preparation.NodeID : undefined;
-  const isPlanned = drained ? isPlannedDeparture(view, service, task) : passesOnWait(view, service, task);
+  const cause = isChosenDeparture(view, service, task, node) ? 'choice' : 'failure';
+  const successor = { slotRef: slotRefOf(task), startDelay: delay, isRestart, moveTo };
   return {
     preconditions: [taskUnchanged(task), specUnchanged(service)],
-    changes: [
-      put(asReplaced(view, service, task, isPlanned)),
-      createTask(service, { slotRef: slotRefOf(task), startDelay: delay, isRestart, moveTo, isPlanned }, context),
-    ],
+    changes: stopAndReplace(view, { service, cause, replaced: [task], successor }, context),
   };
 }
 
-/** Requests do not wait for a task that can only start when its node is active again. */
-function isPlannedDeparture(view: View, service: Service, task: Task): boolean {
-  if (!letsRequestsWait(view, service, [task]) || !(isKnownToRun(view, task) || isAwaitedReplacement(task)))
-    return false;
+/**
+ * Reports whether a task that worked has to leave its node, because that is drained or no longer suits it. Requests do
+ * not wait for a task that can start only when its node is usable again.
+ */
+function isChosenDeparture(view: View, service: Service, task: Task, node: Node | undefined): boolean {
+  const isDrained = node?.Spec.Availability === 'drain' && (isKnownToRun(view, task) || isAwaitedReplacement(task));
+  const isEvicted = task.Status.Reason === 'evicted' && runningSince(task) !== undefined;
+  if (!isDrained && !isEvicted) return false;
   return !isTiedToData(view, service) || isBesideMove(view, service);
 }
 
@@ -242,13 +241,10 @@ export function replaceUnstarted(
   const State = needsStopReport(service, task) ? task.Status.State : 'shutdown';
   const stopped = withObservedStatus(task, { ...status, State }, context);
   const startDelay = inheritStartDelay(startDelayFor(view, stopped, context.now, 0), task, context);
-  const isPlanned = passesOnWait(view, service, task);
-  const replacement = hasSuccessor(view, task)
-    ? []
-    : [createTask(service, { slotRef: slotRefOf(task), startDelay, isPlanned }, context)];
+  const successor = hasSuccessor(view, task) ? undefined : { slotRef: slotRefOf(task), startDelay };
   return {
     preconditions: [taskUnchanged(task), specUnchanged(service)],
-    changes: [put(withDesiredState(stopped, 'shutdown')), ...replacement],
+    changes: stopAndReplace(view, { service, cause: 'failure', replaced: [stopped], successor }, context),
   };
 }
 

@@ -5,7 +5,6 @@
  * creation is conditional on the service's version.
  */
 export { type AttachmentRequest, attach, describeAttachment, detach, requireAttachable } from './attachment.ts';
-export { asReplaced, awaitsCallers } from './callers.ts';
 export {
   blockingConditions,
   type ConditionNeeds,
@@ -38,13 +37,13 @@ export {
   letsRequestsWait,
   needsExamination,
   type PreparationFailure,
-  passesOnWait,
   prepareReplacement,
   staysOnItsNode,
   withPreparation,
 } from './preparation.ts';
 export { claimsPrimary, describeMissingPrimary, findPrimary, isPrimary, needsPrimary, roleOf } from './primary.ts';
 export { releaseCheckOf } from './release-check.ts';
+export { awaitsCallers, stopAndReplace } from './replacement.ts';
 export {
   countedAttempts,
   finalTask,

@@ -35,8 +35,6 @@ export interface NewTask {
   readonly isRestart?: boolean;
   /** The node that a rebalancing has chosen for the task, or that is prepared for it. */
   readonly moveTo?: NodeId | undefined;
-  /** See `TaskInternal.IsPlanned`. It must be false unless `letsRequestsWait` or `passesOnWait` holds. */
-  readonly isPlanned?: boolean;
 }
 
 /** Returns the desired state of a task whose start delay is over: `complete` for jobs and `running` otherwise. */
@@ -74,7 +72,7 @@ export function batchCreations(service: Service, creations: readonly Change[]): 
 /** Returns the change that creates a task from the spec that its slot must run. A global task already has its node. */
 export function createTask(
   service: Service,
-  { slotRef, startDelay: requestedDelay, byUpdate, isRestart, moveTo, isPlanned }: NewTask,
+  { slotRef, startDelay: requestedDelay, byUpdate, isRestart, moveTo }: NewTask,
   context: LoopContext,
 ): Extract<Change, { kind: 'put'; table: 'task' }> {
   const timestamp = timestampOf(context);
@@ -108,7 +106,6 @@ export function createTask(
       ...(byUpdate === true ? { ByUpdate: true } : {}),
       ...(isRestart === true ? { IsRestart: true } : {}),
       ...(moveTo === undefined || slotRef.kind === 'node' ? {} : { MoveTo: moveTo }),
-      ...(isPlanned === true ? { IsPlanned: true } : {}),
       ...(byUpdate === true || isRestart === true ? { CreatedAt: context.now } : {}),
       ...(service.JobStatus !== undefined && slotRef.kind === 'slot' ? { HasSlot: true } : {}),
     },

@@ -186,7 +186,7 @@ function isBehindRoutes(view: View, { Spec }: Service): boolean {
   return [...view.find('service', 'stack', stack)].some((other) => hasHttpRoutes(other.Spec.Labels));
 }
 
-/** Reports whether a move is stopping tasks of a service or of its stack. Only the hold of a move stops them in order. */
+/** Reports whether a move, or another operation that is no failover, is stopping tasks of a service or of its stack. */
 export function isBesideMove(view: View, { ID, Spec }: Service): boolean {
   const stack = Spec.Labels?.[STACK_LABEL];
   const isRelated = (key: string) => {

@@ -12,14 +12,11 @@ import type { Transaction, View } from '../../../store/index.ts';
 import { freesAddressForTask, networkExhaustedReason } from '../../network/allocator/index.ts';
 import { fitsOnNode } from '../../placement/scheduler/index.ts';
 import {
-  asReplaced,
   asUnprepared,
-  createTask,
   extraDrainMs,
   isDirty,
   isLive,
   isRolling,
-  letsRequestsWait,
   parseSlotKey,
   prepareReplacement,
   put,
@@ -29,6 +26,7 @@ import {
   slotRefOf,
   specUnchanged,
   startDelayForSlot,
+  stopAndReplace,
   tasksInSlot,
   taskUnchanged,
   withDesiredState,
@@ -167,14 +165,13 @@ function stopFirst(
     Message: 'replaced by a task that starts after the old task has stopped',
     Err: `fell back to stop-first, because the old task blocked this one: ${blocked.Status.Err}`,
   } as const;
-  const isPlanned = letsRequestsWait(view, service, old);
   const startDelay = startDelayForSlot(view, old, context.now);
+  const successor = { slotRef: slotRefOf(blocked), startDelay, byUpdate, isRestart };
   return {
     preconditions: [specUnchanged(service), taskUnchanged(blocked), ...old.map(taskUnchanged)],
     changes: [
-      ...old.map((task) => put(asReplaced(view, service, task, isPlanned))),
       put(withDesiredState(withObservedStatus(blocked, status, context), byUpdate ? 'shutdown' : 'remove')),
-      createTask(service, { slotRef: slotRefOf(blocked), startDelay, byUpdate, isRestart, isPlanned }, context),
+      ...stopAndReplace(view, { service, cause: 'choice', replaced: old, successor }, context),
     ],
   };
 }

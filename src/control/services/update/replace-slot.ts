@@ -11,19 +11,18 @@ import {
 } from '../../../model/index.ts';
 import type { Transaction, View } from '../../../store/index.ts';
 import {
-  asReplaced,
   asUnprepared,
   createTask,
   isKnownSilent,
   isLive,
   keptCompletion,
-  letsRequestsWait,
   newestOf,
   prepareReplacement,
   put,
   type SlotRef,
   specUnchanged,
   startDelayForSlot,
+  stopAndReplace,
   stopTask,
   taskUnchanged,
   withDesiredState,
@@ -110,24 +109,18 @@ export function replaceSlot(
     const viable = live.filter((task) => !isTerminal(task.Status.State));
     const retained = newestReady(viable) ?? newestOf(viable.filter(isRunning)) ?? newestOf(viable);
     const others = viable.filter((task) => task !== retained);
-    // In a rollback, the slot may have no task that serves meanwhile.
-    const isPlanned = newestReady(viable) === undefined && letsRequestsWait(view, service, live);
+    const kept = live.filter((task) => !others.includes(task));
+    const successor = { slotRef, byUpdate: true };
     return {
       preconditions: [specUnchanged(service), ...others.map(taskUnchanged)],
-      changes: [
-        ...others.map((task) => put(withDesiredState(task, 'shutdown'))),
-        createTask(service, { slotRef, byUpdate: true, isPlanned }, context),
-      ],
+      changes: stopAndReplace(view, { service, cause: 'choice', replaced: live, kept, successor }, context),
     };
   }
-  const isPlanned = letsRequestsWait(view, service, live);
   const startDelay = startDelayForSlot(view, live.length > 0 ? live : tasks, context.now);
+  const successor = { slotRef, startDelay, byUpdate: true, moveTo };
   return {
     preconditions: [specUnchanged(service), ...live.map(taskUnchanged)],
-    changes: [
-      ...live.map((task) => put(asReplaced(view, service, task, isPlanned))),
-      createTask(service, { slotRef, startDelay, byUpdate: true, moveTo, isPlanned }, context),
-    ],
+    changes: stopAndReplace(view, { service, cause: 'choice', replaced: live, successor }, context),
   };
 }
 

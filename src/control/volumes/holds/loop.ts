@@ -2,25 +2,21 @@ import { isJob, isTerminal, STACK_LABEL, stackId, type Task, type VolumeHold } f
 import type { Transaction, View } from '../../../store/index.ts';
 import { dependentsOf } from '../../replicas/state/index.ts';
 import {
-  asReplaced,
-  createTask,
   isAssigned,
   isDirty,
   isInCurrentIteration,
   isKnownToRun,
   isLive,
-  letsRequestsWait,
   newestOf,
   PENDING_MESSAGE,
   parseSlotKey,
-  passesOnWait,
-  put,
   replaceTask,
   type SlotKey,
   shouldRestart,
   slotKeyOf,
   specUnchanged,
   startDelayFor,
+  stopAndReplace,
   tasksInSlot,
   taskUnchanged,
   withObservedStatus,
@@ -99,7 +95,7 @@ export function holdLoop(): Loop {
 
 /** Reports whether a slot has a running task that others still need while they stop, because of its hold or of a drain. */
 function awaitsDependents(view: View, key: SlotKey, hold: VolumeHold): boolean {
-  if (!hold.Spec.StopsInOrder && !hold.Spec.IsRestore) return false;
+  if (!hold.Spec.StopsInOrder) return false;
   const { serviceId, slotRef } = parseSlotKey(key);
   const { Name = '', Labels } = view.get('service', serviceId)?.Spec ?? {};
   const stack = view.get('stack', stackId(Labels?.[STACK_LABEL] ?? ''));
@@ -123,19 +119,15 @@ function decideSlot(view: View, key: SlotKey, hold: VolumeHold, context: LoopCon
   const newest = newestOf(active);
   if (newest === undefined) return { transactions: live.flatMap((task) => explainWait(task, hold, context)) };
 
-  const hasReplacement = live.length > active.length;
+  const waiting = live.find((task) => !active.includes(task));
   const mayRepeatJob = () =>
     isInCurrentIteration(service, newest) && (!isAssigned(newest) || shouldRestart(view, service, newest));
   const isFinal = isJob(service.Spec) && !mayRepeatJob();
   const startDelay = startDelayFor(view, newest, context.now, 0);
-  // Only the holds of a move, an upgrade and a rollback have one of these options.
-  const isPlannedChange = hold.Spec.StopsInOrder ?? hold.Spec.UpdatesTasks;
-  const isPlanned = isPlannedChange ? letsRequestsWait(view, service, active) : passesOnWait(view, service, newest);
-  const replacement = { slotRef, startDelay, isPlanned };
-  const replacements = hasReplacement || isFinal ? [] : [createTask(service, replacement, context)];
-  const shutdowns = active.map((task) => put(asReplaced(view, service, task, isPlanned)));
+  const successor = waiting ?? (isFinal ? undefined : { slotRef, startDelay });
+  const changes = stopAndReplace(view, { service, cause: 'choice', replaced: active, successor }, context);
   const preconditions = [specUnchanged(service), ...live.map(taskUnchanged)];
-  return { transactions: [{ preconditions, changes: [...shutdowns, ...replacements] }] };
+  return { transactions: [{ preconditions, changes }] };
 }
 
 function explainWait(task: Task, hold: VolumeHold, context: LoopContext): Transaction[] {

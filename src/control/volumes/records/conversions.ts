@@ -27,7 +27,7 @@ export type ConversionState =
   | { readonly state: 'failed'; readonly reason: string };
 
 /** A volume enters the pool when a service with snapshots writes to it, and leaves when its stack has no such service. */
-function isMisplaced(view: View, record: VolumeRecord): boolean {
+export function isMisplaced(view: View, record: VolumeRecord): boolean {
   const { Name, State, Claims, IsPooled } = record;
   // The volume of a clone shares its blocks with a snapshot, and is deleted soon.
   if (State === 'new' || isHostPath(Name) || stackOfClone(record.Stack) !== undefined) return false;

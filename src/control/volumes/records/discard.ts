@@ -13,20 +13,18 @@ import {
   type VolumeRecord,
   volumeLock,
 } from '../../../model/index.ts';
-import type { Change, Transaction, View } from '../../../store/index.ts';
+import type { Transaction, View } from '../../../store/index.ts';
 import { controlError } from '../../errors.ts';
 import { hasSuccessor } from '../../replicas/restart/index.ts';
 import {
-  createTask,
   isLive,
   newestOf,
-  put,
   slotKeyOf,
   slotRefOf,
   specUnchanged,
   startDelayFor,
+  stopAndReplace,
   taskUnchanged,
-  withDesiredState,
 } from '../../replicas/tasks/index.ts';
 import type { WriteContext } from '../../runtime/write-context.ts';
 import { allOf } from '../../runtime/writes.ts';
@@ -162,10 +160,10 @@ function replaceTasks(view: View, record: VolumeRecord, writes: RecordWrites, co
     const newest = newestOf(tasks);
     const service = newest && view.get('service', newest.ServiceID);
     if (newest === undefined || service === undefined) continue;
-    const changes: Change[] = tasks.map((task) => put(withDesiredState(task, 'shutdown')));
     const startDelay = startDelayFor(view, newest, context.now, 0);
-    if (!hasSuccessor(view, newest) && service.Internal.Run === undefined)
-      changes.push(createTask(service, { slotRef: slotRefOf(newest), startDelay }, context));
+    const needsSuccessor = !hasSuccessor(view, newest) && service.Internal.Run === undefined;
+    const successor = needsSuccessor ? { slotRef: slotRefOf(newest), startDelay } : undefined;
+    const changes = stopAndReplace(view, { service, cause: 'choice', replaced: tasks, successor }, context);
     writes.add({ preconditions: [specUnchanged(service), ...tasks.map(taskUnchanged)], changes });
   }
 }

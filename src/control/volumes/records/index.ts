@@ -9,7 +9,7 @@
 
 export { hasVolumeHost, type VolumeCheckIo, volumeCheckJob } from './check-job.ts';
 export { areClaimsOutdated } from './claims.ts';
-export { conversionState, conversionsOf, findUnheldTask } from './conversions.ts';
+export { conversionState, conversionsOf, findUnheldTask, isMisplaced } from './conversions.ts';
 export { copyReviewJob, isDataUnreachable, planCopyReview, type ReviewCopies } from './copy-review.ts';
 export { compareCredentials, databaseInVolume, specsOfStack } from './credentials.ts';
 export {
@@ -121,7 +121,7 @@ export {
 } from './replicas.ts';
 export { canShareData, sharesDataWhenScaled, withSharedData } from './sharing.ts';
 export { canSnapshot, isBeingReplaced, type TakeSnapshots, writersOfRecord } from './snapshots.ts';
-export { placedVolumeOf, takesSnapshotsOf, writesTo } from './storage.ts';
+export { isPooledByStack, placedVolumeOf, takesSnapshotsOf, writesTo } from './storage.ts';
 export {
   allTrashedStacks,
   expiryOf,

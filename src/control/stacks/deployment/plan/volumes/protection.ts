@@ -112,7 +112,7 @@ export function withDataMoves(proposed: ProposedRevision, protection: StackProte
   if (moves.length === 0) return { ...proposed, dataMoves: [] };
   const view = new StagedView(proposed.view);
   for (const { records, target } of moves)
-    for (const record of records) view.add(putIfUnchanged('volumeRecord', { ...record, ...target }));
+    for (const record of records) view.add(putIfUnchanged('volumeRecord', { ...record, ...target, IsPooled: true }));
   const questions = moves.map(({ move: { Service, From, To } }) => {
     const message = `${Service} first moves from ${From} to ${To} with its volumes, because x-ruche protects the data as of one instant; it stops briefly, and loses no write`;
     return finding('question', 'data-moved', Service, message);
