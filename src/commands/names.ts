@@ -18,6 +18,7 @@ export const COMMAND = {
   configLs: 'ruche config ls',
   configRm: 'ruche config rm',
   configRotate: 'ruche config rotate',
+  cp: 'ruche cp',
   cronCancel: 'ruche cron cancel',
   cronRun: 'ruche cron run',
   daemon: 'ruche daemon',

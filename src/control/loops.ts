@@ -1,3 +1,4 @@
+import { unreachable } from '../base/index.ts';
 import { cloneLoop, drillScheduleLoop } from './cluster/clones/index.ts';
 import { featureLevelLoop } from './cluster/feature-level/index.ts';
 import { recoveryLoop } from './cluster/recovery/index.ts';
@@ -30,7 +31,7 @@ import { globalJobLoop, replicatedJobLoop } from './services/jobs/index.ts';
 import { reapLoop } from './services/reaper/index.ts';
 import { replicateLoop } from './services/replicated/index.ts';
 import { updateLoop } from './services/update/index.ts';
-import { routeTransferLoop, stackLoop, trashExpiryLoop } from './stacks/deployment/index.ts';
+import { type CreateOperation, routeTransferLoop, stackLoop, trashExpiryLoop } from './stacks/deployment/index.ts';
 import { previewHostLoop } from './stacks/previews/host-loop.ts';
 import { runExpiryLoop } from './stacks/run/index.ts';
 import { holdLoop } from './volumes/holds/index.ts';
@@ -49,13 +50,7 @@ export function createLoops(pipelineLoops: readonly Loop[] = serviceLoops()): re
     primaryLoop(),
     rootRotationLoop(),
     featureLevelLoop(),
-    stackLoop({
-      restoreCreation: (view, { id, stack, snapshot }, now) =>
-        operationCreation(view, id, planDataRollback(view, stack, snapshot), now),
-      stepCreation: volumeStepCreation,
-      upgradeCreation: (view, { id, stack, upgrade }, now) =>
-        operationCreation(view, id, planUpgrade(view, stack, upgrade), now),
-    }),
+    stackLoop(createOperation),
     routeTransferLoop(),
     previewHostLoop(),
     cloneLoop(),
@@ -69,6 +64,20 @@ export function createLoops(pipelineLoops: readonly Loop[] = serviceLoops()): re
     failoverLoop(),
   ];
 }
+
+const createOperation: CreateOperation = (view, request, now) => {
+  const { id, stack } = request;
+  switch (request.kind) {
+    case 'step':
+      return volumeStepCreation(view, id, request.step, now);
+    case 'rollback':
+      return operationCreation(view, id, planDataRollback(view, stack.Spec.Name, request.snapshot), now);
+    case 'upgrade':
+      return operationCreation(view, id, planUpgrade(view, stack, request.upgrade), now);
+    default:
+      return unreachable(request);
+  }
+};
 
 /** Creates the individual loops of the service pipeline, in order. */
 export function serviceLoops(): readonly Loop[] {

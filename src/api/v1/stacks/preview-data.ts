@@ -1,7 +1,7 @@
 /** Plans the restores that fill the volumes of a new preview, for `ruche deploy --with-data`. See docs/design/previews.md. */
 import { compareText, formatList } from '../../../base/index.ts';
 import { describeSnapshot, type Plan, type VolumeRecordInfo } from '../../../contract/index.ts';
-import { type DeploymentPlan, type Finding, finding, warning } from '../../../control/index.ts';
+import { type DeploymentPlan, type Finding, finding, findPasswordConflict, warning } from '../../../control/index.ts';
 import {
   advise,
   type BackupSnapshot,
@@ -25,7 +25,6 @@ import type { ApiPorts } from '../../ports.ts';
 import { backupRemedy } from '../volumes/backup-remedy.ts';
 import { availableBackups } from '../volumes/choice/catalog.ts';
 import { openCatalog } from '../volumes/choice/routes.ts';
-import { findPasswordConflict } from '../volumes/foreign-passwords.ts';
 import { authorizeReading, prepareRestore } from '../volumes/restores.ts';
 import type { PlannedSteps } from './data-moves.ts';
 

@@ -10,6 +10,7 @@ import {
   type PromotionSubject,
   planManualFailover,
   planMove,
+  rejectFileCopies,
   replicasWithDataOn,
   timeOfDay,
   visibleView,
@@ -108,7 +109,9 @@ const move: MoveKind<MovePlan> = {
   risk: 'replaces a volume, stops other replicas or has warnings',
   plan(view, request, permissions) {
     const service = findObject(visibleView(view, permissions), 'service', request.Service);
-    return planMove(view, { service, slot: request.Slot, target: findObject(view, 'node', request.Node) });
+    const plan = planMove(view, { service, slot: request.Slot, target: findObject(view, 'node', request.Node) });
+    rejectFileCopies(plan.replicas.map((replica) => replica.service));
+    return plan;
   },
   async describe(ports, _view, { spec: Spec, replicas, warnings }, signal) {
     const Volumes = await volumesOnTarget(ports, Spec, signal);

@@ -4,7 +4,6 @@ import {
   knowsLastGeneration,
   operationCreation,
   planRestore,
-  rejectFilesBeforeUpgrade,
   repositoryAccess,
   restoredNames,
   warning,
@@ -37,7 +36,6 @@ import type { Handlers } from '../handlers.ts';
 import { warningFields } from '../warnings.ts';
 import { admitExport } from './exports.ts';
 import { currentNodesFirst, findSnapshot } from './find-snapshot.ts';
-import { rejectForeignPasswords } from './foreign-passwords.ts';
 import { authorizeLocalSnapshot, listLocalSnapshots } from './local-snapshots.ts';
 import { newerCopyWarnings, replacementsOf } from './newer-copies.ts';
 import { volumesOnTarget } from './operations.ts';
@@ -168,8 +166,6 @@ export async function prepareRestore(
 
   const decided = decide(initial, request.Node);
   const { spec, services, restarted, moved, warnings } = decided;
-  rejectFilesBeforeUpgrade(initial, spec, snapshots);
-  if (request.Stack !== undefined) rejectForeignPasswords(initial, spec, snapshots);
   const [first] = snapshots;
   if (first?.Kind === 'dump' && request.Stack === undefined && !request.AcceptsDataLoss)
     await requireCurrentDump(ports, initial, decided, first, signal);

@@ -16,6 +16,8 @@ export {
   planFailover,
   planManualFailover,
 } from './failover-plan.ts';
+export { rejectFileCopies } from './file-copies.ts';
+export { findPasswordConflict } from './foreign-passwords.ts';
 export { handoverProgress } from './handover.ts';
 export { planImport } from './import-plan.ts';
 export { volumeOperationJob } from './job.ts';
@@ -37,7 +39,7 @@ export {
   uploadRenewal,
 } from './requests.ts';
 export { findOriginal, knowsLastGeneration, planRestore, type RestorePlan, restoredNames } from './restore-plan.ts';
-export { rejectFilesBeforeUpgrade, requireOpenableData, restoredDatabases } from './restored-databases.ts';
+export { requireOpenableData, restoredDatabases } from './restored-databases.ts';
 export { planDataRollback } from './rollback-plan.ts';
 export { type SendHolders, snapshotHoldJob } from './snapshot-holds.ts';
 export { startObstacle } from './start.ts';

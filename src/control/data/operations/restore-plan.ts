@@ -64,6 +64,8 @@ import { poolHealthOf } from '../standby/index.ts';
 import { arrivalObstacle } from './capacity.ts';
 import { chooseEmptiedVolumes, dumpWarnings, findLoader, findNamesake, membersOf } from './dump-plan.ts';
 import { impossible } from './errors.ts';
+import { rejectForeignPasswords } from './foreign-passwords.ts';
+import { rejectFilesBeforeUpgrade } from './restored-databases.ts';
 import type { OperationPlan } from './steps.ts';
 
 /**
@@ -106,7 +108,8 @@ export interface RestorePlan extends OperationPlan {
 const sourcesOf = (mounts: readonly Mount[]) => mounts.map(({ Source = '' }) => Source);
 
 /**
- * Decides where snapshots are restored, and which tasks that affects. It does not authorize.
+ * Decides where snapshots are restored, and which tasks that affects. It refuses files that a database could not use,
+ * whoever asks for them. It does not authorize.
  *
  * Every task that mounts a volume on the node stops for the swap. The replica that writes to the restored volume follows its data to the node,
  * and so do the replicas that share the volume with it, even if they only read it.
@@ -115,6 +118,9 @@ const sourcesOf = (mounts: readonly Mount[]) => mounts.map(({ Source = '' }) => 
  */
 export function planRestore(view: View, request: RestoreRequest): RestorePlan {
   const plan = planSnapshots(view, request);
+  rejectFilesBeforeUpgrade(view, plan.spec, request.snapshots);
+  if (request.snapshots.some((snapshot) => hasOtherSecrets(snapshot, request.stack)))
+    rejectForeignPasswords(view, plan.spec, request.snapshots);
   const times = request.snapshots.map((snapshot) =>
     writtenBefore(snapshot, view.get('volumeRecord', snapshot.VolumeIDs?.[0] ?? '')),
   );

@@ -137,6 +137,7 @@ export {
 export { stackLoop } from './rollout/loop.ts';
 export { releaseSnapshotJob } from './rollout/release-snapshots.ts';
 export { routeTransferLoop } from './rollout/route-transfer.ts';
+export type { CreateOperation } from './rollout/run-operation.ts';
 export {
   emptyNodes,
   type NodeVolumes,

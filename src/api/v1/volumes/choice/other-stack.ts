@@ -1,9 +1,8 @@
 /** Adapts a choice of snapshots to the stack that gets them. */
 
-import { databaseInVolume, specsOfStack } from '../../../../control/index.ts';
+import { databaseInVolume, findPasswordConflict, specsOfStack } from '../../../../control/index.ts';
 import { type BackupSnapshot, dedicatedDatabaseMountOf } from '../../../../model/index.ts';
 import type { View } from '../../../../store/index.ts';
-import { findPasswordConflict } from '../foreign-passwords.ts';
 import { findDumpBeside } from './by-id.ts';
 import type { SnapshotCatalog } from './catalog.ts';
 

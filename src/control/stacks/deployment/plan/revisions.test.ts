@@ -259,11 +259,7 @@ test('quarantines a stack whose revision cannot be read, and tries again later',
   const world = new StackWorld();
   world.start([service('web', 'web:1')]);
   world.apply([{ preconditions: [], changes: [{ kind: 'remove', table: 'stackRevision', id: 'stack:shop:1' }] }]);
-  const loop = stackLoop({
-    restoreCreation: () => expect.unreachable(),
-    stepCreation: () => expect.unreachable(),
-    upgradeCreation: () => expect.unreachable(),
-  });
+  const loop = stackLoop(() => expect.unreachable());
   runSteps(loop.start(world.view));
   const keys: string[] = [];
   expect(loop.reconcile(world.view, { ...contextOf(world), onQuarantined: ({ key }) => keys.push(key) })).toEqual([]);

@@ -2,7 +2,7 @@
  * Restores snapshots before a rollback writes its services. Each service is kept stopped from before the restore until
  * it has only tasks of the older revision, so neither version runs with the data of the other.
  */
-import { type Instant, plainMessageOf, RucheError } from '../../../../base/index.ts';
+import { assert } from '../../../../base/index.ts';
 import {
   advise,
   type DataRollback,
@@ -12,7 +12,6 @@ import {
   type Explanation,
   findDataObstacle,
   isTerminal,
-  newId,
   oldCopiesOf,
   type ServiceSpec,
   type StoredStack,
@@ -22,40 +21,28 @@ import {
   volumesOfOperation,
   volumesOfSnapshot,
 } from '../../../../model/index.ts';
-import type { Transaction, View } from '../../../../store/index.ts';
+import type { View } from '../../../../store/index.ts';
 import { isDirty, isLive, slotKeyOf } from '../../../replicas/tasks/index.ts';
-import type { WriteContext } from '../../../runtime/write-context.ts';
 import { holdCreation, holdReduction, holdStatus } from '../../../volumes/holds/index.ts';
-import { findOperation } from '../../../volumes/records/index.ts';
 import { contentOf, latestRecord, nameOfSpec, servicesOfStack } from '../revisions/lookup.ts';
 import { restoredServices, stopDeployment, withNote } from './fail-deployment.ts';
 import { describeUnusable, observePreReleaseSnapshots } from './pre-release-snapshots.ts';
 import { activeProgress, withDeployment, withPause } from './progress.ts';
+import { followOperation, type OperationContext, startOperation } from './run-operation.ts';
 import type { Batch } from './write-batch.ts';
 
-/** Returns the creation of the volume operation `id`, or throws a `RucheError` that says why there can be none. */
-export type RestoreCreation = (
-  view: View,
-  request: { readonly id: string; readonly stack: string; readonly snapshot: TakenSnapshot },
-  now: Instant,
-) => Transaction;
-
-interface Step extends WriteContext {
-  readonly view: View;
-  readonly batch: Batch;
-  readonly restoreCreation: RestoreCreation;
-}
-
 /** Advances a data rollback that is not done. */
-export function advanceDataRollback(stack: StoredStack, data: DataRollback, step: Step): StoredStack {
+export function advanceDataRollback(stack: StoredStack, data: DataRollback, step: OperationContext): StoredStack {
   if (data.Phase === 'requested') return holdServices(stack, data, step);
   if (data.Phase === 'stopping') return awaitStop(stack, data, step);
   if (data.Phase === 'checking' || data.Phase === 'comparing')
     return withPause(stack, 'checking whether the release has changed the data');
-  return data.OperationID === undefined ? startRestore(stack, data, step) : awaitRestore(stack, data, step);
+  const [snapshot] = data.Remaining;
+  if (snapshot === undefined) return withDeployment(stack, { Data: { ...data, Phase: 'done' }, ProgressAt: step.now });
+  return (data.OperationID === undefined ? startRestore : awaitRestore)(stack, data, snapshot, step);
 }
 
-function holdServices(stack: StoredStack, data: DataRollback, { view, batch, now }: Step): StoredStack {
+function holdServices(stack: StoredStack, data: DataRollback, { view, batch, now }: OperationContext): StoredStack {
   const services = [...servicesOfStack(view, stack.Spec.Name)].filter(([name]) => data.Services.includes(name));
   const slots = new Set(services.flatMap(([, { ID }]) => Array.from(view.tasksOfService(ID), slotKeyOf)));
   const spec = { Slots: [...slots], UpdatesTasks: true, Reason: `the rollback of ${stack.Spec.Name}` } as const;
@@ -67,7 +54,7 @@ function holdServices(stack: StoredStack, data: DataRollback, { view, batch, now
  * Waits until the failed tasks have stopped, and only then decides whether their pre-release snapshots may be restored.
  * Until it has stopped, a task could still become ready and accept writes.
  */
-function awaitStop(before: StoredStack, data: DataRollback, { view }: Step): StoredStack {
+function awaitStop(before: StoredStack, data: DataRollback, { view }: OperationContext): StoredStack {
   const stack = observePreReleaseSnapshots(view, before);
   const objections = describeUnusable(stack, restoredServices(data));
   if (objections.length > 0) return fail(objections.reduce(withNote, stack), 'it could have discarded writes');
@@ -77,32 +64,32 @@ function awaitStop(before: StoredStack, data: DataRollback, { view }: Step): Sto
   });
 }
 
-function startRestore(stack: StoredStack, data: DataRollback, step: Step): StoredStack {
-  const [snapshot] = data.Remaining;
-  if (snapshot === undefined) return withDeployment(stack, { Data: { ...data, Phase: 'done' }, ProgressAt: step.now });
-  // Wait while the state of the volume's node is unknown. After an election, that lasts until the node reconnects or
-  // counts as down.
-  const record = step.view.get('volumeRecord', snapshot.Volumes[0]?.RecordID ?? '');
-  const node = step.view.get('node', record?.NodeID ?? '');
-  if (node?.Status.State === 'unknown') return withPause(stack, 'waiting for the node with the data');
-  const id = newId(step.random);
-  try {
-    step.batch.add(step.restoreCreation(step.view, { id, stack: stack.Spec.Name, snapshot }, step.now));
-  } catch (error) {
-    if (!(error instanceof RucheError)) throw error;
-    return fail(stack, `cannot restore ${describeVolumes(volumesOfSnapshot(snapshot))}: ${plainMessageOf(error)}`);
-  }
-  return withDeployment(stack, { Data: { ...data, OperationID: id } });
+function startRestore(
+  stack: StoredStack,
+  data: DataRollback,
+  snapshot: TakenSnapshot,
+  step: OperationContext,
+): StoredStack {
+  const start = startOperation(stack, { kind: 'rollback', snapshot }, step);
+  assert(start.state !== 'needless', 'the restore of a snapshot always has work to do');
+  if (start.state === 'started') return withDeployment(stack, { Data: { ...data, OperationID: start.id } });
+  if (start.state === 'waiting') return withPause(stack, start.reason);
+  return fail(stack, `cannot restore ${describeVolumes(volumesOfSnapshot(snapshot))}: ${start.reason}`);
 }
 
-function awaitRestore(stack: StoredStack, { OperationID = '', ...data }: DataRollback, { view }: Step): StoredStack {
-  const operation = findOperation(view, OperationID);
-  if (operation === undefined) return fail(stack, `the result of restore ${OperationID} is unknown`);
+function awaitRestore(
+  stack: StoredStack,
+  { OperationID, ...data }: DataRollback,
+  snapshot: TakenSnapshot,
+  { view }: OperationContext,
+): StoredStack {
+  const result = followOperation(view, OperationID);
+  const volumes = describeVolumes(volumesOfSnapshot(snapshot));
+  if (result.state === 'failed') return fail(stack, `cannot restore ${volumes}: ${result.reason}`);
+  const { operation } = result;
   const { Phase, Error: problem } = operation.Status;
-  const volumes = describeVolumes(volumesOfOperation(operation));
-  if (Phase === 'failed') return fail(stack, `cannot restore ${volumes}: ${problem}`);
   // In the phase `starting`, the data is in place. The rollout decides whether the services work with it.
-  if (Phase !== 'starting' && Phase !== 'complete')
+  if (result.state === 'running' && Phase !== 'starting')
     return withPause(stack, problem === undefined ? `restoring ${volumes}` : `restoring ${volumes}: ${problem}`);
   const noted = withNote(stack, describeRestore(view, stack, operation));
   return withDeployment(noted, { Data: { ...data, Remaining: data.Remaining.slice(1) } });

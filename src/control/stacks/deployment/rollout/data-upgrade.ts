@@ -4,10 +4,8 @@ import {
   type DataUpgrade,
   type Explanation,
   endedOnItsOwn,
-  hasOperationEnded,
   joinAdvice,
   keptCopyId,
-  newId,
   type RevisionService,
   type StoredStack,
   sourceAs,
@@ -18,31 +16,16 @@ import {
   type VolumeOperation,
   volumesOfSnapshot,
 } from '../../../../model/index.ts';
-import type { Transaction, View } from '../../../../store/index.ts';
-import { isKnownReady, isLive, SECOND_COPY_MESSAGE } from '../../../replicas/tasks/index.ts';
-import type { WriteContext } from '../../../runtime/write-context.ts';
-import { findOperation } from '../../../volumes/records/index.ts';
+import type { View } from '../../../../store/index.ts';
+import { isKnownReady, isLive } from '../../../replicas/tasks/index.ts';
 import { contentOf, latestRecord, nameOfSpec, servicesOfStack, withLatestRecord } from '../revisions/lookup.ts';
 import { describeDataRollback, failDeployment, stopDeployment, withNote } from './fail-deployment.ts';
 import { withDeployment, withPause, withState } from './progress.ts';
-import { lacksSecondCopy, readRolloutState } from './rollout-state.ts';
-import type { Batch } from './write-batch.ts';
+import { followOperation, type OperationContext, startOperation } from './run-operation.ts';
 import { writeService } from './write-service.ts';
 
 /** A failed or canceled upgrade waits at most this long for the old server. */
 const MAX_RESTART_MS = 120_000;
-
-/** Returns the creation of the volume operation `id`, or throws a `RucheError` that says why there can be none. */
-export type UpgradeCreation = (
-  view: View,
-  request: { readonly id: string; readonly stack: StoredStack; readonly upgrade: DataUpgrade },
-  now: Instant,
-) => Transaction;
-
-interface Step extends WriteContext {
-  readonly view: View;
-  readonly batch: Batch;
-}
 
 /** Returns the version of a service to which an operation upgrades its data, unless the deployment has dropped it. */
 function upgradedServiceOf(
@@ -78,43 +61,31 @@ export function templateOfUpgrade(
   };
 }
 
-export function startUpgrade(
-  stack: StoredStack,
-  upgrade: DataUpgrade,
-  step: Step & { readonly upgradeCreation: UpgradeCreation },
-): StoredStack {
-  const { view, batch, now } = step;
-  if (lacksSecondCopy(readRolloutState(view, stack, now))) return withPause(stack, SECOND_COPY_MESSAGE);
-  // After an election, the state of a node is unknown until it reconnects or counts as down.
-  const records = [...view.find('volumeRecord', 'volume', upgrade.Volume)];
-  if (records.some(({ NodeID }) => view.get('node', NodeID)?.Status.State === 'unknown'))
-    return withPause(stack, 'waiting for the node with the data');
+export function startUpgrade(stack: StoredStack, upgrade: DataUpgrade, step: OperationContext): StoredStack {
   const planned = stack.Deployment.Services.find(({ Name }) => Name === upgrade.Service);
-  if (servicesOfStack(view, stack.Spec.Name).get(upgrade.Service)?.Version.Index !== planned?.Version)
+  if (servicesOfStack(step.view, stack.Spec.Name).get(upgrade.Service)?.Version.Index !== planned?.Version)
     return fail(stack, upgrade, 'someone else changed or removed the service', step);
-  const id = newId(step.random);
-  try {
-    batch.add(step.upgradeCreation(view, { id, stack, upgrade }, now));
-  } catch (error) {
-    if (!(error instanceof RucheError)) throw error;
-    return fail(stack, upgrade, plainMessageOf(error), step);
-  }
-  return withFirst(stack, { ...upgrade, OperationID: id });
+  const start = startOperation(stack, { kind: 'upgrade', upgrade }, step);
+  assert(start.state !== 'needless', 'an upgrade always has work to do');
+  if (start.state === 'started') return withFirst(stack, { ...upgrade, OperationID: start.id });
+  return start.state === 'waiting' ? withPause(stack, start.reason) : fail(stack, upgrade, start.reason, step);
 }
 
 /**
  * Follows the operation of an upgrade. This continues after a cancellation, because the operation may already be
  * replacing the data, and the service must then get the image that can open it.
  */
-export function awaitUpgrade(stack: StoredStack, upgrade: DataUpgrade, step: Step): StoredStack {
-  const operation = findOperation(step.view, upgrade.OperationID ?? '');
-  if (operation === undefined) return fail(stack, upgrade, 'the result is unknown', step);
-  const { Phase, Error: problem = 'it has failed' } = operation.Status;
-  if (Phase === 'switching' && !upgrade.IsSwitched) return switchService(stack, upgrade, operation, step);
-  if (Phase === 'failed' && !upgrade.IsSwitched && isRestarting(step.view, operation, step.now))
-    return withPause(stack, `waiting until ${upgrade.Service} is ready again with ${upgrade.From}`);
-  if (Phase === 'failed') return fail(stack, upgrade, problem, step);
-  if (!hasOperationEnded(operation)) return withPause(stack, describeProgress(upgrade, operation));
+export function awaitUpgrade(stack: StoredStack, upgrade: DataUpgrade, step: OperationContext): StoredStack {
+  const result = followOperation(step.view, upgrade.OperationID);
+  if (result.state === 'failed') {
+    if (result.operation !== undefined && !upgrade.IsSwitched && isRestarting(step.view, result.operation, step.now))
+      return withPause(stack, `waiting until ${upgrade.Service} is ready again with ${upgrade.From}`);
+    return fail(stack, upgrade, result.reason, step);
+  }
+  const { operation } = result;
+  if (operation.Status.Phase === 'switching' && !upgrade.IsSwitched)
+    return switchService(stack, upgrade, operation, step);
+  if (result.state === 'running') return withPause(stack, describeProgress(upgrade, operation));
   return withDeployment(withFirst(stack, undefined), { ProgressAt: step.now });
 }
 
@@ -143,7 +114,12 @@ function describeProgress({ Service, To }: DataUpgrade, { Status }: VolumeOperat
   return `upgrading ${Service} to ${To}: ${problem ?? activities[Phase] ?? 'switching'}`;
 }
 
-function switchService(before: StoredStack, upgrade: DataUpgrade, operation: VolumeOperation, step: Step): StoredStack {
+function switchService(
+  before: StoredStack,
+  upgrade: DataUpgrade,
+  operation: VolumeOperation,
+  step: OperationContext,
+): StoredStack {
   const { view, batch, now } = step;
   const live = servicesOfStack(view, before.Spec.Name).get(upgrade.Service);
   const desired = upgradedServiceOf(view, operation);
@@ -198,7 +174,12 @@ function isActive({ Deployment }: StoredStack): boolean {
   return Deployment.Phase === 'rollout' && Deployment.Rollback === undefined;
 }
 
-function fail(before: StoredStack, { Service, To }: DataUpgrade, reason: string, { view, now }: Step): StoredStack {
+function fail(
+  before: StoredStack,
+  { Service, To }: DataUpgrade,
+  reason: string,
+  { view, now }: OperationContext,
+): StoredStack {
   const stack = withDeployment(before, { Upgrades: [], ProgressAt: now });
   if (!isActive(stack)) return stack;
   return failDeployment(view, stack, { Service, Message: `the upgrade to ${To} failed: ${reason}` }, now);

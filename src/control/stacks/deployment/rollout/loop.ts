@@ -14,8 +14,8 @@ import { eachInSteps } from '../../../runtime/steps.ts';
 import { type Decision, QUARANTINE_MS, settled, Worklist } from '../../../runtime/worklist.ts';
 import { allDeployments, changedDeployments, findDeployment, isOperation } from '../revisions/deployments.ts';
 import { stackOfSpec } from '../revisions/lookup.ts';
-import { advanceDataRollback, type RestoreCreation, releaseServices } from './data-rollback.ts';
-import { awaitUpgrade, startUpgrade, type UpgradeCreation } from './data-upgrade.ts';
+import { advanceDataRollback, releaseServices } from './data-rollback.ts';
+import { awaitUpgrade, startUpgrade } from './data-upgrade.ts';
 import { endOperation } from './end-operation.ts';
 import { failDeployment } from './fail-deployment.ts';
 import { awaitsFailureLog, requestFailureLog } from './failure-log.ts';
@@ -24,8 +24,9 @@ import { observePreReleaseSnapshots } from './pre-release-snapshots.ts';
 import { withPause } from './progress.ts';
 import { awaitedSnapshot } from './release-snapshots.ts';
 import { cleanUp, removeServices } from './remove-and-clean-up.ts';
+import type { CreateOperation } from './run-operation.ts';
 import { RolloutStep } from './update-services.ts';
-import { advanceVolumeSteps, isStepDue, type StepCreation } from './volume-steps.ts';
+import { advanceVolumeSteps, isStepDue } from './volume-steps.ts';
 import { Batch } from './write-batch.ts';
 
 /**
@@ -39,18 +40,11 @@ const STEP_INTERVAL_MS = 100;
  */
 const INTERVAL_PER_TASK_MS = 0.1;
 
-/** The planners of volume operations. They are passed in, because they are in a layer above this one. */
-export interface VolumeCreations {
-  readonly restoreCreation: RestoreCreation;
-  readonly stepCreation: StepCreation;
-  readonly upgradeCreation: UpgradeCreation;
-}
-
 /**
  * Creates the loop that advances deployments and operations. All progress is in the store, so a new leader can continue them. It runs
  * apart from the loops that create and update tasks, because those expect a service to be committed before they see it.
  */
-export function stackLoop(creations: VolumeCreations): Loop {
+export function stackLoop(createOperation: CreateOperation): Loop {
   const stacks = new Worklist<string>('stack');
   /** Why the Raft log rejected the last step of a stack. */
   const rejections = new Map<string, string>();
@@ -72,7 +66,7 @@ export function stackLoop(creations: VolumeCreations): Loop {
     releaseServices(view, stored, batch);
     const { next: advanced, scanned = 0 } =
       rejection === undefined
-        ? advance(view, current, batch, context, creations)
+        ? advance(view, current, batch, context, createOperation)
         : { next: failDeployment(view, current, { Message: rejection }, context.now) };
     const next = advanced && requestFailureLog(view, withFirstStart(view, advanced, context.now), context.now);
     const isUnchanged = batch.isEmpty && equalCanonical(next, stored);
@@ -126,20 +120,19 @@ function advance(
   stack: StoredStack,
   batch: Batch,
   context: LoopContext,
-  { restoreCreation, stepCreation, upgradeCreation }: VolumeCreations,
+  createOperation: CreateOperation,
 ): { readonly next: StoredStack | undefined; readonly scanned?: number } {
   const { Phase, Data, Rollback, VolumeSteps, Upgrades: [upgrade] = [] } = stack.Deployment;
-  if (upgrade?.OperationID !== undefined) return { next: awaitUpgrade(stack, upgrade, { ...context, view, batch }) };
+  const operations = { ...context, view, batch, createOperation };
+  if (upgrade?.OperationID !== undefined) return { next: awaitUpgrade(stack, upgrade, operations) };
   if (Phase !== 'rollout' && awaitsFailureLog(stack, context.now)) return { next: stack };
   switch (Phase) {
     case 'rollout': {
       if (VolumeSteps !== undefined && isStepDue(stack, VolumeSteps))
-        return { next: advanceVolumeSteps(stack, VolumeSteps, { ...context, view, batch, stepCreation }) };
+        return { next: advanceVolumeSteps(stack, VolumeSteps, operations) };
       if (awaitedSnapshot(stack) !== undefined) return { next: withPause(stack, 'taking snapshots') };
-      if (upgrade !== undefined && Rollback === undefined)
-        return { next: startUpgrade(stack, upgrade, { ...context, view, batch, upgradeCreation }) };
-      if (Data !== undefined && Data.Phase !== 'done')
-        return { next: advanceDataRollback(stack, Data, { ...context, view, batch, restoreCreation }) };
+      if (upgrade !== undefined && Rollback === undefined) return { next: startUpgrade(stack, upgrade, operations) };
+      if (Data !== undefined && Data.Phase !== 'done') return { next: advanceDataRollback(stack, Data, operations) };
       const observed = Rollback === undefined ? observePreReleaseSnapshots(view, stack) : stack;
       const step = new RolloutStep(view, observed, batch, context);
       return { next: step.run(), scanned: step.scanned };

@@ -30,7 +30,11 @@ test.each([
 test('a volume forgets its source once a replica has it', () => {
   const world = new ComposeWorld({ db: POSTGRES });
   world.up({ db });
-  restore(world, 'shop', { ...world.snapshot('db', 'files'), Stack: 'old', Volume: 'old_data', VolumeIDs: [] });
+  const foreign = { ...world.snapshot('db', 'files'), Stack: 'old', Volume: 'old_data', VolumeIDs: [] };
+  expect(() => restore(world, 'shop', foreign)).toThrow('would get the passwords that are in the files of old_data');
+  world.updateService(world.named('db').ID, (spec) => ({ ...spec, Mode: { Replicated: { Replicas: 0 } } }));
+  world.run(10);
+  restore(world, 'shop', foreign);
   const records = [...world.view.find('volumeRecord', 'volume', 'shop_data')];
   expect(records.map(({ CopiedFrom }) => CopiedFrom)).toEqual([undefined]);
 });

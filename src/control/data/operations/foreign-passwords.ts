@@ -1,6 +1,5 @@
 /** The files of a database have its passwords, so only a dump can fill the database of a stack that has other ones. */
 
-import { compareCredentials, databaseInVolume, impossible, specsOfStack } from '../../../control/index.ts';
 import {
   advise,
   type BackupSnapshot,
@@ -10,6 +9,8 @@ import {
   volumesOfOperation,
 } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
+import { compareCredentials, databaseInVolume, specsOfStack } from '../../volumes/records/index.ts';
+import { impossible } from './errors.ts';
 
 const isScaledToZero = ({ Mode }: ServiceSpec): boolean => Number(Mode?.Replicated?.Replicas) === 0;
 
