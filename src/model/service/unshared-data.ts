@@ -58,7 +58,8 @@ function expectsOwnCopies(spec: ServiceSpec): boolean {
   return TaskTemplate?.Placement?.MaxReplicas === 1 && !isBalanced;
 }
 
-function staysOnOneNode(spec: ServiceSpec): boolean {
+/** Reports whether a constraint or a rule keeps all replicas of a service on one node. */
+export function staysOnOneNode(spec: ServiceSpec): boolean {
   const constraints = spec.TaskTemplate?.Placement?.Constraints ?? [];
   if (constraints.some((constraint) => /^\s*node\.(id|hostname)\s*==/i.test(constraint))) return true;
   return affinityRules(spec).some((rule) => requiresSameNode(rule) && namesItself(spec, rule));

@@ -11,9 +11,12 @@ import type { NodeSet } from './node-set.ts';
 import { spreadValue } from './partition.ts';
 import { type Request, requestKey, withTolerated } from './request.ts';
 import type { ServiceStates } from './service-states.ts';
+import { nodesWithStackData } from './stack-data.ts';
 
 interface Surroundings {
   readonly view: View;
+  /** The view with the volume records that this pass has written. */
+  boundView(): View;
   readonly nodeSet: NodeSet;
   readonly tolerated: readonly ConditionType[];
   readonly context: { readonly now: Instant };
@@ -69,11 +72,13 @@ export class AffinityChooser implements Chooser {
     return this.#rank(allowed, eligible, check)[0];
   }
 
-  /** Orders nodes by recent failures, the preferences of the rules, the spread preferences, and SwarmKit's order. */
+  /** Orders nodes by recent failures, the preferences of the rules, the spread preferences, the stack's data, and SwarmKit's order. */
   #rank(allowed: readonly Candidate[], eligible: readonly Candidate[], check: AffinityCheck): readonly Candidate[] {
     const { service } = this.#request;
     const spec = requestKey(this.#request);
     const tasksInBranches = this.#branchCounter(eligible);
+    const members = this.#relations.groups.flatMap((group) => group.members);
+    const dataNodes = nodesWithStackData(this.#pass.boundView(), [this.#relations.service, ...members]);
     const ranked = allowed.map((candidate) => {
       const failures = candidate.recentFailures(spec, this.#pass.context.now);
       const criteria = [
@@ -81,6 +86,7 @@ export class AffinityChooser implements Chooser {
         -check.score(candidate.node),
         ...tasksInBranches(candidate),
         service.stayingOn(candidate),
+        dataNodes.includes(candidate.node.ID) ? dataNodes.indexOf(candidate.node.ID) : dataNodes.length,
         candidate.activeTasks,
       ];
       return { candidate, criteria };

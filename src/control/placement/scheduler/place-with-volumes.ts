@@ -19,6 +19,7 @@ import { type Decision, settled } from '../../runtime/worklist.ts';
 import { allOf, unchanged } from '../../runtime/writes.ts';
 import { areClaimsOutdated, effectiveSpec, hasOtherMember, hostnameOfData } from '../../volumes/records/index.ts';
 import type { Candidate } from './candidate.ts';
+import { hasCapacity, isEligible } from './filters.ts';
 import {
   assignWithVolumes,
   chargedFor,
@@ -31,6 +32,7 @@ import {
   withChooser,
 } from './place.ts';
 import { type Group, withTolerated } from './request.ts';
+import { nodesWithStackData } from './stack-data.ts';
 import { describeVolumePlan, MEMBER_POLL_MS, planVolumeAffinity, type VolumePlan } from './volume-affinity.ts';
 
 const POLL_MS = 100;
@@ -107,7 +109,7 @@ function placeAnywhere(
 ): Decision {
   const { context } = pass;
   const { best, chooser } = withChooser(pass, group, (chooser) => ({ best: chooser.best(), chooser }));
-  const candidate = chosenCandidate(pass, task, group.request) ?? best;
+  const candidate = chosenCandidate(pass, task, group.request) ?? besideStackData(pass, group, task) ?? best;
   const view = pass.boundView();
   if (
     candidate !== undefined &&
@@ -129,6 +131,14 @@ function placeAnywhere(
   const location = moved === undefined ? '' : `; the task's data is on ${moved.Hostname}`;
   const Err = `${noSuitableNode(group.blocked.text)}${group.blocked.advice}${location}`;
   return chargedFor(pass, chooser, { transactions: stayPending(task, { Message: PENDING_MESSAGE, Err }, context) });
+}
+
+/** Returns a node with other data of the task's stack, if one can take the task. `AffinityChooser` does that for a service with rules. */
+function besideStackData(pass: SchedulingPass, { request }: Group, { ServiceID }: Task): Candidate | undefined {
+  const service = pass.view.get('service', ServiceID);
+  if (service === undefined || pass.relationsOf(ServiceID) !== undefined) return undefined;
+  const candidates = nodesWithStackData(pass.boundView(), [service]).flatMap((id) => pass.nodeSet.candidate(id) ?? []);
+  return candidates.find((candidate) => isEligible(candidate, request) && hasCapacity(candidate, request));
 }
 
 function assign(

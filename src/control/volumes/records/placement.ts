@@ -150,8 +150,11 @@ function availableCopies(view: View, query: DataQuery, mount: ExpandedMount): Vo
     const sharers = record.Claims.filter(
       ({ ServiceID }) => ServiceID !== serviceId && view.get('service', ServiceID) !== undefined,
     );
-    // As in Swarm, services that merely use the same name do not attract each other.
-    if (!isRequired) return sharers.length === 0 && record.State !== 'new' && satisfiesConstraints(view, spec, record);
+    if (!isRequired && !satisfiesConstraints(view, spec, record)) return false;
+    // As in Swarm, services that merely use the same name do not attract each other. Within a stack, that name means the same
+    // data, and a service that keeps the only copy may be the renamed successor of the other.
+    const isOfStack = mount.stack !== undefined && record.Stack === mount.stack && volumeAffinityOf(spec) === 'require';
+    if (!isRequired && !(isOfStack && sharers.length > 0)) return sharers.length === 0 && record.State !== 'new';
     // A global service has a copy on each of its nodes, so its copies give no reason to prefer one node.
     if (sharers.length > 0 && sharers.every(({ Slot }) => Slot === undefined)) return false;
     // Services that are kept on different nodes can use the same path for different data.
