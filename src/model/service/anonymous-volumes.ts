@@ -3,9 +3,10 @@ import { formatList } from '../../base/index.ts';
 import { labelValue } from '../labels/lookup.ts';
 import type { Mount } from '../spec/container-spec.ts';
 import type { ServiceSpec } from '../spec/service-spec.ts';
-import { isIgnoredMount, isScratchPath, normalPath, volumeAffinityOf } from '../volume/local-volumes.ts';
+import { hasOneReplica, isIgnoredMount, isScratchPath, normalPath, volumeAffinityOf } from '../volume/local-volumes.ts';
 import { isAutoscaled } from './autoscale.ts';
 import { desiredReplicas, serviceModeKind } from './policies.ts';
+import { isScheduled } from './scheduled-job.ts';
 import { isJob } from './service.ts';
 
 export function isAnonymous({ Type, Source, ReadOnly, VolumeOptions }: Mount): boolean {
@@ -31,15 +32,17 @@ export function hasSeveralReplicas(spec: ServiceSpec): boolean {
 /** Returns why each task gets an anonymous volume afresh, or `undefined` if a deployment keeps it. */
 export function scratchReason(spec: ServiceSpec, path: string): string | undefined {
   if (isScratchPath(path)) return 'that path is for temporary files';
-  if (serviceModeKind(spec) !== 'replicated') return `the service is ${isJob(spec) ? 'a job' : 'global'}`;
-  if (hasSeveralReplicas(spec)) return 'the service can have several replicas';
+  if (isScheduled(spec) && !hasOneReplica(spec)) return 'each run has several tasks';
+  if (!isScheduled(spec) && serviceModeKind(spec) !== 'replicated')
+    return `the service is ${isJob(spec) ? 'a job' : 'global'}`;
+  if (!isJob(spec) && hasSeveralReplicas(spec)) return 'the service can have several replicas';
   if (volumeAffinityOf(spec) === 'none') return 'the service has ruche.volume.affinity=none';
   return undefined;
 }
 
 /** Reports whether a service has an anonymous volume afresh only because of the number of its tasks. Compose would keep it. */
 export function losesAnonymousData(spec: ServiceSpec, path: string): boolean {
-  const mayBeData = !isScratchPath(path) && !isJob(spec) && volumeAffinityOf(spec) !== 'none';
+  const mayBeData = !isScratchPath(path) && (!isJob(spec) || isScheduled(spec)) && volumeAffinityOf(spec) !== 'none';
   return mayBeData && scratchReason(spec, path) !== undefined;
 }
 

@@ -5,6 +5,7 @@
 import {
   anonymousPaths,
   dataMounts,
+  isScheduled,
   isWithinPath,
   type Mount,
   normalPath,
@@ -35,7 +36,8 @@ export function keepImplicitVolumes(
     return keepsNested || !dataMounts(next).some((parent) => isWithinPath(path, targetOf(parent)));
   });
   if (missing.length === 0 || next.Labels?.[STACK_LABEL] !== current?.Labels?.[STACK_LABEL]) return next;
-  const canHaveData = serviceModeKind(next) === 'replicated' && volumeAffinityOf(next) !== 'none';
+  const canHaveData =
+    (serviceModeKind(next) === 'replicated' || isScheduled(next)) && volumeAffinityOf(next) !== 'none';
   return canHaveData ? withImplicitMounts(next, missing) : next;
 }
 

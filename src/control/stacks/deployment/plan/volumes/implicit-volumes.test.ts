@@ -210,3 +210,16 @@ test("a job gets no warning about the data directory of a database's image, unle
   expect(warningsOf({})).toEqual([]);
   expect(warningsOf({ database: 'MariaDB' })).toEqual([expect.stringContaining('is scratch space')]);
 });
+
+test('a scheduled job keeps the volume of its image, or is refused if each run has several tasks', () => {
+  const Labels = { 'ruche.cron.schedule': '@daily' };
+  expect(plan(new StackWorld(), [job('db', 'db:1', { Labels })])).toMatchObject({ names: [NAME], warnings: [] });
+  const Mode = { ReplicatedJob: { TotalCompletions: 2 } };
+  const { refusals } = plan(new StackWorld(), [service('db', 'db:1', { Labels, Mode })]);
+  expect(refusals).toEqual([expect.stringContaining('each run has several tasks')]);
+  const client = plan(new StackWorld(), [job('dump', 'db:1', { Labels })], {
+    ...declared,
+    volumes: ['/var/lib/mysql'],
+  });
+  expect(client).toMatchObject({ names: [], warnings: [], refusals: [] });
+});

@@ -154,9 +154,12 @@ class Namer {
     const name = nameOfSpec(spec);
     // The data directory of a database has a refusal of its own.
     const { dataDirectory = '' } = this.#images.get(name) ?? {};
+    // A job that was deployed without this refusal keeps its choice.
+    const live = this.#live.get(name)?.Spec ?? {};
+    const isChosen = (path: string) => isJob(live) && losesAnonymousData(live, path);
     const lost = describeLostPaths(
       spec,
-      unnamed.filter((path) => !isWithinPath(dataDirectory, path)),
+      unnamed.filter((path) => !isWithinPath(dataDirectory, path) && !this.#isClient(spec, path) && !isChosen(path)),
     );
     if (lost !== undefined) this.findings.push(refusal('data-at-risk', name, lost.reason, lost.line));
   }
@@ -175,7 +178,7 @@ class Namer {
       // The image of PostgreSQL 18 declares the parent of the directory that earlier versions have mounted.
       const isAboveDatabase =
         database !== undefined && !isAnonymous(database) && isWithinPath(targetOf(database), path);
-      if (isCovered && !isAboveDatabase && scratchReason(live, path) === undefined)
+      if (isCovered && !isAboveDatabase && !isJob(live) && scratchReason(live, path) === undefined)
         this.#report(
           'question',
           `${name}: the new mount at ${path} replaces an anonymous volume, and its data is not copied; to take it along, first deploy once without that mount`,
@@ -228,12 +231,13 @@ class Namer {
     const live = this.#live.get(name);
     const advice = `to keep what is written there, mount a named volume, as in "data:${path}"`;
     const reason = scratchReason(spec, path);
+    const isClient = this.#isClient(spec, path);
+    if (isClient && reason === undefined) return undefined;
     if (reason !== undefined) {
       if (losesAnonymousData(spec, path)) return undefined;
       // Check whether the running service has data in an anonymous volume here. Without a name, that data would be
       // deleted with its container.
       const hasData = live !== undefined && this.#hasAnonymousData(live.Spec, path);
-      const isClient = isJob(spec) && SERVER_VOLUMES.includes(path) && this.#images.get(name)?.database === undefined;
       if (isClient && !hasData) return undefined;
       this.#report(
         hasData ? 'question' : 'warning',
@@ -251,10 +255,15 @@ class Namer {
     return Name;
   }
 
+  /** Reports whether a job only has the image of a database, and so never writes to the volume of that image. */
+  #isClient(spec: ServiceSpec, path: string): boolean {
+    return isJob(spec) && SERVER_VOLUMES.includes(path) && this.#images.get(nameOfSpec(spec))?.database === undefined;
+  }
+
   #noteAnonymousData(live: Service, path: string, volume: VolumeReference): void {
     const task = newestOf([...this.#view.tasksOfService(live.ID)].filter(hasRun));
     const containerId = task?.Status.ContainerStatus?.ContainerID;
-    if (task?.NodeID === undefined || !containerId || hasSeveralReplicas(live.Spec)) return;
+    if (task?.NodeID === undefined || !containerId || isJob(live.Spec) || hasSeveralReplicas(live.Spec)) return;
     const hadAnonymousVolume = anonymousPaths(effectiveSpec(this.#view, task), [path]).includes(path);
     if (hadAnonymousVolume && this.#view.get('node', task.NodeID) !== undefined)
       this.anonymous.push({ nodeId: task.NodeID, containerId, path, volume });
@@ -275,7 +284,7 @@ class Namer {
   }
 
   #hasAnonymousData(spec: ServiceSpec, path: string): boolean {
-    return scratchReason(spec, path) === undefined && anonymousPaths(spec, [path]).includes(path);
+    return !isJob(spec) && scratchReason(spec, path) === undefined && anonymousPaths(spec, [path]).includes(path);
   }
 
   #mount(spec: ServiceSpec, Source: string, Target: string): Mount {
