@@ -123,12 +123,10 @@ function doubtsAbout(view: View, name: string, state: BackupState | undefined) {
   const hasRestoreCommand = loadCommandOf(state?.service?.Spec ?? {}) !== undefined;
   const service = state?.service;
   const isGlobal = service?.Spec.Mode?.Global !== undefined;
-  const nodes = new Set(snapshots.filter(({ Volumes }) => Volumes.length > 0).map(({ NodeID }) => NodeID));
   const hasFiles = snapshots.some(({ Kind }) => Kind === 'files');
   // Without the files, a recovery depends on the dump.
   const soleDump = hasFiles ? undefined : dump;
-  const needsManualRestore =
-    isGlobal && nodes.size > 0 && (nodes.size > 1 || soleDump !== undefined || stackOf(service) === undefined);
+  const needsManualRestore = isGlobal && soleDump !== undefined;
   const hasDump = snapshots.some(({ Kind }) => Kind === 'dump');
   const omittedTargets = hasFiles && !hasDump ? targetsWithoutBackup(service?.Spec.TaskTemplate) : [];
   const acceptance = commandOf({ Kind: 'accept-backup-size', Service: name });
@@ -147,7 +145,7 @@ function doubtsAbout(view: View, name: string, state: BackupState | undefined) {
         ? `the backup of ${name} does not include ${formatList(omittedTargets)}, because it copies only named local volumes; use ruche.backup.command for other data`
         : undefined,
     recovery: needsManualRestore
-      ? `a recovery does not restore the backups of the global service ${name}; make it a replicated service, or plan to restore them yourself`
+      ? `a recovery does not load the dumps of the global service ${name}; make it a replicated service, or plan to restore them yourself`
       : undefined,
     coverage:
       soleDump !== undefined && soleDump.Volumes.length > 1

@@ -53,6 +53,13 @@ export function isNetworkStorage(driver: string, options: Readonly<Record<string
   return driver !== 'local' || NETWORK_TYPES.has(options.type ?? '');
 }
 
+/** Returns the host path that has the data of a volume with this driver and these options, if they bind one. */
+export function boundPathOf(driver: string, options: Readonly<Record<string, string>>): string | undefined {
+  const { o = '', device = '' } = options;
+  const isBound = driver === 'local' && o.split(',').some((option) => option === 'bind' || option === 'rbind');
+  return isBound && isHostPath(device) ? normalPath(device) : undefined;
+}
+
 function hasReadOnlyOption({ o = '' }: Readonly<Record<string, string>>): boolean {
   return o.split(',').includes('ro');
 }
@@ -138,6 +145,7 @@ export function isIgnoredMount(spec: ServiceSpec, { Source = '', Target = '' }: 
 /**
  * Returns the mounts of a service that have volume records. If its labels require affinity, they include host paths and read-only
  * mounts. A task follows the record of a read-only mount if there is one, but it neither creates nor claims it.
+ * The volumes of any other global service need records only so that a recovery finds their backups.
  */
 export function recordedMounts(spec: ServiceSpec): readonly Mount[] {
   const mounts = spec.TaskTemplate?.ContainerSpec?.Mounts;
@@ -146,7 +154,7 @@ export function recordedMounts(spec: ServiceSpec): readonly Mount[] {
   const isRecorded = (mount: Mount) =>
     declaredAffinityOf(spec) === 'require'
       ? isLocalVolume({ ...mount, ReadOnly: false }) || (!isGlobal && isDataPath(mount))
-      : isLocalVolume(mount) && !isGlobal;
+      : isLocalVolume(mount) && (!isGlobal || hasBackupSchedule(spec));
   return mounts.filter((mount) => isRecorded(mount) && !isIgnoredMount(spec, mount));
 }
 

@@ -1,3 +1,4 @@
+import type { ServiceId } from '../ids.ts';
 import { distinctKeys, type Kind } from '../kind.ts';
 import type { InternalMeta, Meta } from '../meta.ts';
 
@@ -9,6 +10,8 @@ export interface VolumeHold extends Meta {
     readonly Slots: readonly string[];
     /** Also holds every service and job of this stack, including those that are added later. */
     readonly Stack?: string;
+    /** Also holds every slot of these services. Only the restore of a cluster sets it, before any manager runs. */
+    readonly ServiceIDs?: readonly ServiceId[];
     /** The key of a slot that no hold on its stack applies to. A hold on the slot itself still does. */
     readonly ExemptSlot?: string;
     /** Lets one of `Slots` run while it loads a dump. */
@@ -23,6 +26,10 @@ export interface VolumeHold extends Meta {
   readonly Internal: InternalMeta;
 }
 
-export const volumeHoldKind: Kind<VolumeHold, 'slot' | 'stack'> = {
-  indexes: { slot: ({ Spec }) => distinctKeys(Spec.Slots), stack: ({ Spec }) => Spec.Stack },
+export const volumeHoldKind: Kind<VolumeHold, 'slot' | 'stack' | 'service'> = {
+  indexes: {
+    slot: ({ Spec }) => distinctKeys(Spec.Slots),
+    stack: ({ Spec }) => Spec.Stack,
+    service: ({ Spec }) => distinctKeys(Spec.ServiceIDs),
+  },
 };

@@ -33,7 +33,7 @@ import { type Warning, warning } from '../../runtime/write-context.ts';
 import { latestRecord } from '../../stacks/deployment/index.ts';
 import { isOfGlobalService, servicesOfRecord } from '../../volumes/records/index.ts';
 import { currentImages, imagesToReplicate } from '../image-catalog/index.ts';
-import { type PlannedRecovery, planRecoveries } from './data-plan.ts';
+import { type PlannedRecovery, planRecoveries, snapshotsOfRecord } from './data-plan.ts';
 
 export interface ClusterRestorePlan {
   readonly spec: ClusterRestore['Spec'];
@@ -77,7 +77,7 @@ export function planClusterRestore(
     view,
     [...view.list('volumeRecord')],
     snapshots,
-    (record) => isOnlyGlobalCopy(view, record),
+    (record) => isOnlyGlobalCopy(view, record) || isSavedGlobalCopy(record, snapshots),
   );
   // The restore ends all deployments, so none of them writes to the data in the meantime.
   const deploying = [...view.list('stack')].filter(isBeingDeployed).map(({ Spec }) => Spec.Name);
@@ -103,6 +103,7 @@ export function planClusterRestore(
     ...unsavedImages.map(([, name]) =>
       warning('backup-missing', name, `the image ${name} has no backup, so build or upload it again`),
     ),
+    ...globalCopyWarnings(view, recoveries),
     ...unusedSnapshotWarnings(view, recoveries, snapshots),
     ...stateWarnings(view, request.IsRehearsal),
   ];
@@ -125,7 +126,26 @@ export function isOnlyGlobalCopy(view: View, record: VolumeRecord): boolean {
   });
 }
 
-/** Names the services whose backups belong to no volume record, such as global ones and those with data in a host path. */
+/** Each node has its own data of a global service. No other copy survives the loss of the cluster, so each backup is restored. */
+function isSavedGlobalCopy(record: VolumeRecord, snapshots: readonly BackupSnapshot[]): boolean {
+  return isOfGlobalService(record) && snapshotsOfRecord(record, snapshots).length > 0;
+}
+
+/** The number of new machines is not known yet, so the plan can only say what happens if there are fewer. */
+function globalCopyWarnings(view: View, recoveries: readonly PlannedRecovery[]): Warning[] {
+  const volumes = recoveries.flatMap(({ Volumes }) => Volumes);
+  const copies = volumes.flatMap(({ RecordID }) => view.get('volumeRecord', RecordID) ?? []).filter(isOfGlobalService);
+  const several = [...Map.groupBy(copies, ({ Name }) => Name)].filter(([, records]) => records.length > 1);
+  return several.map(([Name, { length }]) =>
+    warning(
+      'data-not-restored',
+      Name,
+      advise`a global service had volume ${Name} on ${length} nodes, and each new node gets one of those copies; any others stay in the backups: ${{ Kind: 'search-snapshots', Name }}`,
+    ),
+  );
+}
+
+/** Names the services whose backups belong to no volume record, such as those of the docker CLI with data in a host path. */
 function unusedSnapshotWarnings(
   view: View,
   recoveries: readonly PlannedRecovery[],

@@ -31,6 +31,7 @@ import {
   findClaim,
   findOperation,
   findVolumeRecord,
+  isInRecovery,
   isLeftBehind,
   isOfGlobalService,
   recordsOfSlot,
@@ -62,9 +63,14 @@ export function missingVolumes(view: View, recovery: Recovery): MissingVolume[] 
     const restore = active.find((candidate) => isRestoreOf(candidate, record));
     const isNeeded = record.Claims.length > 0 || (volume.Snapshot?.Kind === 'files' && !isLeftBehind(record));
     // The record moves before a dump is loaded, and it returns if that fails.
-    const isMissing = restore !== undefined || (record.NodeID === volume.FormerNodeID && isNeeded);
+    const isLost = record.NodeID === volume.FormerNodeID && isNeeded && !isSurplusCopy(view, record);
+    const isMissing = restore !== undefined || isLost;
     return isMissing ? [{ volume, record, restore }] : [];
   });
+  // The copy of a global service returns to the machine with its hostname, before another copy can take that.
+  const hasNamesake = ({ record }: (typeof missing)[number]) =>
+    isOfGlobalService(record) && view.byName('node', record.Hostname).length > 0;
+  missing.sort((a, b) => Number(hasNamesake(b)) - Number(hasNamesake(a)));
   // A dump stops its whole stack, so the restores run one at a time.
   let isBusy = missing.some(({ restore }) => restore !== undefined);
   return missing.map(({ volume, record, restore }): MissingVolume => {
@@ -74,6 +80,24 @@ export function missingVolumes(view: View, recovery: Recovery): MissingVolume[] 
     isBusy ||= progress.state === 'ready';
     return { volume, ...progress };
   });
+}
+
+/**
+ * Reports whether every node that can run a global service has got another copy of a volume, as in a cluster with fewer nodes
+ * than before. That data stays in its backup.
+ */
+function isSurplusCopy(view: View, record: VolumeRecord): boolean {
+  if (!isOfGlobalService(record)) return false;
+  const users = servicesOfRecord(view, record);
+  const nodes = [...view.list('node')].filter(
+    ({ ID: NodeID }) =>
+      NodeID !== record.NodeID && users.every(({ Spec }) => satisfiesConstraints(view, Spec, { NodeID })),
+  );
+  const hasRestoredCopy = ({ ID }: Node) => {
+    const other = findVolumeRecord(view, ID, record.Name);
+    return other !== undefined && isInRecovery(view, other);
+  };
+  return nodes.length > 0 && nodes.every(hasRestoredCopy);
 }
 
 function isRestoreOf({ Spec: { Volumes, HeldSlots } }: VolumeOperation, record: VolumeRecord): boolean {

@@ -376,10 +376,46 @@ test.each([
   expect(world.counts('db', 'web')).toEqual([1, 1]);
 });
 
-test('does not wait for the volumes that a global service had on several nodes', () => {
+test.each([1, 6])(
+  'gives each of %i new nodes one copy of the data of a global service before it starts',
+  (machines) => {
+    const world = new RecoveryWorld([stateful('agent', ['data'], { Mode: { Global: {} } })]);
+    world.save('agent', 'files', 'data');
+    expect(world.restoreOn(machines)).toContainEqual(expect.stringContaining('each new node gets one'));
+    world.work(() => {
+      expect(world.counts('agent')).toEqual([0]);
+      return false;
+    });
+    const volumes = world.running(world.named('agent').ID).flatMap(({ Internal }) => Internal.Volumes ?? []);
+    expect(volumes).toHaveLength(machines);
+    const restored = volumes.filter(({ Generation }) => Generation === 2);
+    expect(restored).toHaveLength(Math.min(machines, world.snapshots.length));
+  },
+);
+
+test('restores the data of a global service of the docker CLI before it starts', () => {
+  const world = new RecoveryWorld([web]);
+  const ContainerSpec = { Image: 'db:1', Mounts: [{ Type: 'volume', Source: 'data', Target: '/data' } as const] };
+  const Labels = { 'ruche.backup.schedule': '@daily' };
+  const { ID } = world.createService({
+    Name: 'shop_agent',
+    Labels,
+    Mode: { Global: {} },
+    TaskTemplate: { ContainerSpec },
+  });
+  world.run(10);
+  world.save('agent', 'files', 'data');
+  world.restoreOn(2);
+  world.work(() => {
+    expect(world.running(ID)).toEqual([]);
+    return false;
+  });
+  expect(world.running(ID)).toMatchObject(Array(2).fill({ Internal: { Volumes: [{ Generation: 2 }] } }));
+});
+
+test('does not wait for the volumes of a global service on several nodes that have no backup', () => {
   const world = new RecoveryWorld([stateful('agent', ['cache'], { Mode: { Global: {} } })]);
-  world.save('agent', 'files', 'cache');
-  expect(world.restoreOn(1)).toContainEqual(expect.stringContaining('not restored automatically'));
+  world.restoreOn(1);
   world.work();
   expect(world.counts('agent')).toEqual([1]);
 });

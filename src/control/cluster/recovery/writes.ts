@@ -3,7 +3,7 @@ import type { Transaction, View } from '../../../store/index.ts';
 import { initialMeta, type WriteContext } from '../../runtime/write-context.ts';
 import { putIfUnchanged } from '../../runtime/writes.ts';
 import { holdCreation } from '../../volumes/holds/index.ts';
-import { slotOfClaim } from '../../volumes/records/index.ts';
+import { isOfGlobalService, slotOfClaim } from '../../volumes/records/index.ts';
 import type { PlannedRecovery } from './data-plan.ts';
 import { MAX_ATTEMPTS } from './progress.ts';
 
@@ -21,9 +21,12 @@ export function recoveryCreation(
   const { Stack, Volumes } = planned;
   const object = { ID: newId(random), ...initialMeta(view, now), ...planned, Internal: { Revision: 0 } };
   const records = Volumes.flatMap(({ RecordID }) => view.get('volumeRecord', RecordID) ?? []);
+  // The slot of a global service is its node, so its tasks on the new nodes have other slots.
+  const ofGlobal = records.filter(isOfGlobalService).flatMap(({ Claims }) => Claims.map(({ ServiceID }) => ServiceID));
   const hold = {
     Slots: [...new Set(records.flatMap((record) => record.Claims.map((claim) => slotOfClaim(record, claim))))],
     ...(held === 'stack' && Stack !== undefined && { Stack }),
+    ...(held === 'stack' && Stack === undefined && ofGlobal.length > 0 && { ServiceIDs: [...new Set(ofGlobal)] }),
     AllowsLoading: true,
     Reason: `the recovery of lost data; see: ${commandOf({ Kind: 'show-status' })}`,
   } as const;

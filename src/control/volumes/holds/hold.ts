@@ -53,21 +53,22 @@ export function findHold(view: View, slot: SlotKey): VolumeHold | undefined {
   const { serviceId, slotRef } = parseSlotKey(slot);
   const isLoading = () => slotRef.kind === 'slot' && isLoadingDump(view, { ServiceID: serviceId, Slot: slotRef.slot });
   const hold = [...view.find('volumeHold', 'slot', slot)].find(({ Spec }) => !(Spec.AllowsLoading && isLoading()));
-  if (hold !== undefined) return hold;
+  const [ofService] = view.find('volumeHold', 'service', serviceId);
+  if (hold !== undefined || ofService !== undefined) return hold ?? ofService;
   const stack = view.get('service', serviceId)?.Spec.Labels?.[STACK_LABEL];
   const ofStack = stack === undefined ? [] : [...view.find('volumeHold', 'stack', stack)];
   return ofStack.some(({ Spec }) => Spec.ExemptSlot === slot) ? undefined : ofStack[0];
 }
 
 /**
- * Returns the slots that a hold lists. For a hold on a whole stack, it adds all current slots of that stack, even those
+ * Returns the slots that a hold lists. For a hold on a whole stack or service, it adds all their current slots, even those
  * that the hold exempts.
  */
-export function slotsOfHold(view: View, { Spec: { Slots, Stack } }: VolumeHold): Set<SlotKey> {
-  const services = Stack === undefined ? [] : [...view.find('service', 'stack', Stack)];
-  const ofStack = services.flatMap(({ ID }) => Array.from(view.tasksOfService(ID), slotKeyOf));
+export function slotsOfHold(view: View, { Spec: { Slots, Stack, ServiceIDs = [] } }: VolumeHold): Set<SlotKey> {
+  const ofStack = Stack === undefined ? [] : Array.from(view.find('service', 'stack', Stack), ({ ID }) => ID);
+  const current = [...ofStack, ...ServiceIDs].flatMap((id) => Array.from(view.tasksOfService(id), slotKeyOf));
   // `holdCreation` takes only the keys of slots.
-  return new Set([...(Slots as readonly SlotKey[]), ...ofStack]);
+  return new Set([...(Slots as readonly SlotKey[]), ...current]);
 }
 
 export interface HoldStatus {

@@ -46,7 +46,8 @@ export function holdLoop(): Loop {
       tracked.add(parseSlotKey(key).serviceId);
       keys.mark(key);
     }
-    const { Stack } = hold.Spec;
+    const { Stack, ServiceIDs = [] } = hold.Spec;
+    for (const id of ServiceIDs) tracked.add(id);
     if (Stack === undefined) return;
     stacks.add(Stack);
     for (const { ID } of view.find('service', 'stack', Stack)) tracked.add(ID);
