@@ -53,6 +53,7 @@ import { SessionLoop } from './session/session-loop.ts';
 import { StatusOutbox } from './session/status-outbox.ts';
 import { decodeState } from './state/format.ts';
 import { StateSaver } from './state/saver.ts';
+import { DataGuard } from './task/data-guard.ts';
 import { type StandIn, type StandInRequest, startStandIn } from './task/stand-in.ts';
 import type { StartProgress } from './task/start-progress.ts';
 import { StepRunner, type StepRunnerOptions, type TaskImage } from './task/step-runner.ts';
@@ -237,6 +238,7 @@ class NodeAgent implements Agent {
       projectMounts: options.projectMounts,
       anonymousVolumes: options.anonymousVolumes,
       checkVolume: options.checkVolume,
+      guard: new DataGuard({ clock, engine }),
       hostPathExists: options.hostPathExists,
     };
     const { stopStandIns, findDatabases } = options;

@@ -1,6 +1,13 @@
 import { type CodeOf, defineErrors, formatMs } from '../base/index.ts';
 import { advise } from '../model/index.ts';
 
+type Conflict = { store: string; directory: string };
+
+const describeConflict = (other: string, { store, directory }: Conflict) =>
+  `${other} is a ${store} server with the same files in ${directory}, and two servers would corrupt them`;
+
+const waitingFor = <Message>(message: Message) => ({ kind: 'unavailable', retryable: true, message }) as const;
+
 export const agentError = defineErrors({
   'mount-target-relative': {
     kind: 'invalid',
@@ -30,14 +37,23 @@ export const agentError = defineErrors({
   'database-data-overlooked': {
     kind: 'invalid',
     message: (found: { server: string; directory: string; writer: string; path: string }) =>
-      `${found.server} would start empty in ${found.directory}, although ${found.path} has the data of ${found.writer}: deploy the image and the mounts with which that data was written`,
+      `${found.server} would start empty in ${found.directory}, although ${found.path} has the data of ${found.writer}: deploy the image and the mounts with which that data was written, or if the image converts it, set the service label ruche.database to self-upgrading`,
   },
-  'database-in-use': {
-    kind: 'unavailable',
-    retryable: true,
-    message: ({ container, directory }: { container: string; directory: string }) =>
-      advise`the container ${container} on this node is a database server with the same files in ${directory}, and two servers would corrupt them; run on that node: ${{ Kind: 'remove-engine-container', Container: container }}`,
-  },
+  'data-in-use-by-predecessor': waitingFor(
+    (conflict: Conflict) => `waiting for the previous task to stop, because ${describeConflict('it', conflict)}`,
+  ),
+  'data-in-use-by-replica': waitingFor(
+    (conflict: Conflict) =>
+      `${describeConflict('another replica on this node', conflict)}; run one replica, or give each its own volume with {{.Task.Slot}} in the name`,
+  ),
+  'data-in-use-by-service': waitingFor(
+    ({ service, ...conflict }: Conflict & { service: string }) =>
+      advise`${describeConflict(`a task of ${service}`, conflict)}; wait until it ends, give each its own volume, or run: ${{ Kind: 'remove-service', Service: service }}`,
+  ),
+  'data-in-use-by-container': waitingFor(
+    ({ container, ...conflict }: Conflict & { container: string }) =>
+      advise`${describeConflict(`the container ${container} on this node`, conflict)}; run on that node: ${{ Kind: 'remove-engine-container', Container: container }}`,
+  ),
   'volume-not-of-stack': {
     kind: 'invalid',
     message: ({ name, reason }: { name: string; reason: string }) =>

@@ -128,6 +128,7 @@ async function start(
     projectMounts: volumes.projectMounts,
     anonymousVolumes: volumes.anonymousVolumes,
     checkVolume: volumes.checkVolume,
+    volumesInUseAtStart: volumes.volumesInUseAtStart,
     findDatabases: volumes.findDatabases,
     stopStandIns: volumes.stopStandIns,
     copies: volumes.copies,

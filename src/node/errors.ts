@@ -3,6 +3,18 @@ import { advise, COMMAND, quoteCommand } from '../model/index.ts';
 
 export const nodeError = defineErrors({
   'api-starting': { kind: 'unavailable', retryable: true, message: () => 'its daemon is still starting' },
+  'volume-unexamined': {
+    kind: 'unavailable',
+    retryable: true,
+    message: ({ volume, reason }: { volume: string; reason: string }) =>
+      `cannot check whether the database would start empty in ${volume}: ${reason}; to start without that check, set the service label ruche.database to off`,
+  },
+  'standby-silent': {
+    kind: 'unavailable',
+    retryable: true,
+    message: ({ volume }: { volume: string }) =>
+      advise`waiting for the standby of volume ${volume}, which may have newer data than this node has after its restart; bring the standby back, or accept the data on this node: ${{ Kind: 'accept-volume', Volume: volume }}`,
+  },
   'cdi-spec-invalid': {
     kind: 'invalid',
     message: ({ reason }: { reason: string }) => `invalid or unsupported CDI specification: ${reason}`,

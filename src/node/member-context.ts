@@ -18,6 +18,7 @@ export interface MemberContext extends EngineContext, NodeEnvironment {
   readonly leaderIo?: Pick<LeaderIo, 'volumes' | 'notifications'>;
   /** Undefined for a simulated engine, which has no volumes. */
   readonly checkVolume?: CheckVolume;
+  readonly volumesInUseAtStart?: ReadonlySet<string>;
   readonly findDatabases?: FindDatabases;
   readonly stopStandIns?: StopStandIns;
   readonly projectMounts?: ProjectMounts;

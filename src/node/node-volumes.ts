@@ -17,6 +17,7 @@ import {
   fetchForTask,
   findDatabases,
   findStrandedWrites,
+  findUsedVolumesWithStandby,
   hasArchivedState,
   isSnapshotRequest,
   isStandbyRequest,
@@ -67,6 +68,8 @@ const MAX_CONCURRENT_LISTINGS = 2;
 export interface NodeVolumes {
   readonly port: VolumesPort;
   readonly checkVolume: CheckVolume;
+  /** The volumes with a standby that tasks were using when this daemon started. */
+  readonly volumesInUseAtStart: ReadonlySet<string>;
   readonly findDatabases: FindDatabases;
   readonly stopStandIns: StopStandIns;
   readonly projectMounts: ProjectMounts;
@@ -198,14 +201,12 @@ export async function openNodeVolumes(
   const runner = new StandbyRunner(options);
   const monitor = new StandbyMonitor(clock, transport);
 
-  // A node that cannot examine volumes must still be able to restart a database, or to take it over.
   const findLocalDatabases: FindDatabases = async (search, signal) => {
     try {
       return parseDatabases(await findDatabases(engines, search, signal));
     } catch (error) {
       signal.throwIfAborted();
-      log.warn({ volume: search.volume.Name, error: messageOf(error) }, 'failed to search a volume for databases');
-      return [];
+      throw nodeError('volume-unexamined', { volume: search.volume.Name, reason: messageOf(error), cause: error });
     }
   };
 
@@ -214,6 +215,7 @@ export async function openNodeVolumes(
   return {
     copies: host.copies,
     checkVolume: (binding, signal) => host.checkForTask(binding, signal),
+    volumesInUseAtStart: await findUsedVolumesWithStandby(engines, pool),
     findDatabases: findLocalDatabases,
     stopStandIns: (source) => jobs.fence(source),
     projectMounts: new TaskMounts({ engine: engines.volumes, volumes: projects, subpaths, users, log }),

@@ -42,6 +42,22 @@ export async function statHostPath(path: string): Promise<HostPathStats | undefi
   return { mode, sizeBytes, uid, gid, major, minor };
 }
 
+/** What tells a directory from another one at the same path. It has no device number, because a reboot can change that. */
+export interface DirectoryIdentity {
+  readonly inode: string;
+  /** In seconds since the epoch. It is 0 if the file system does not store it, and the inode may then be arbitrary too. */
+  readonly createdAt: number;
+  readonly mountPoint: string;
+}
+
+/** Returns `undefined` if the path does not exist or is no directory. */
+export async function identifyHostDirectory(path: string): Promise<DirectoryIdentity | undefined> {
+  const result = await run('stat', ['-L', '-c', '%i %W %m', '--', `${path}/`], path);
+  if (isMissing(result)) return undefined;
+  const [inode = '', createdAt, ...words] = outputOf(result, path).replace(/\n$/, '').split(' ');
+  return { inode, createdAt: Number(createdAt) || 0, mountPoint: words.join(' ') };
+}
+
 /** Throws only if the path hangs. It leaves a missing or inaccessible path to the operation that follows. */
 export async function requireResponsivePath(path: string): Promise<void> {
   await run('stat', ['-L', '-c', '%s', '--', path], path);

@@ -62,6 +62,8 @@ export {
 } from './helper-task.ts';
 export { isListeningOn, isRoutedToContainer, readRoutes } from './host-network.ts';
 export {
+  type DirectoryIdentity,
+  identifyHostDirectory,
   isEmptyHostDirectory,
   makeHostDirectory,
   readHostFile,

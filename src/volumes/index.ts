@@ -47,6 +47,7 @@ export { type LedgerState, StandbyLedger } from './standby/ledger.ts';
 export { StandbyMonitor } from './standby/monitor.ts';
 export { StandbyRunner, type StandbyTransport } from './standby/runner.ts';
 export { standbySteps } from './standby/steps.ts';
+export { findUsedVolumesWithStandby } from './standby/used-volumes.ts';
 export { resultOf } from './streams.ts';
 export { isInPool, takeGroupSnapshots, takeSnapshots } from './take-snapshots.ts';
 export { type Downloads, fetchForTask, prepareTask } from './task-preview.ts';

@@ -245,7 +245,7 @@ describe('a primary that returns with an older disk', () => {
     await expectChoice([reset], 'branch ruche volume reset succeeded');
   });
 
-  test('starts its task while the standby is silent, but never overwrites that copy', async () => {
+  test('never overwrites the copy of a standby that is silent at first', async () => {
     const silence = faultAfter(25_000, { kind: 'partition', node: 'worker2', forMs: 40_000 });
     await expectChoice([silence, promoteAfter(150_000)], 'branch diverged copy chosen');
   });

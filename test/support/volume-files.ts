@@ -27,6 +27,7 @@ export const volumeFileSamples = [
     IsRequired: true,
     Hostnames: 'db.1 0123456789ab postgres',
     Fingerprint: '12-34',
+    HostDirectory: { inode: '2', createdAt: 1_700_000_000, mountPoint: '/mnt/disk' },
     IsSuperseded: true,
     IsUnidentified: true,
     IsRetired: true,

@@ -1,13 +1,16 @@
 import { expect, test } from 'vitest';
-import { mayOverlookData, refuseOverlookedData } from './overlooked-data.ts';
+import { refuseOverlookedData } from './overlooked-data.ts';
 
 const [HOME, OLD_PATH] = ['/var/lib/postgresql', '/var/lib/postgresql/data'];
 
 /** Starts an official image with a volume at `Target`, which has the data of some versions by their directories. */
-function start(major: 15 | 18, Target: string, data: Record<string, string>) {
+function start(major: 15 | 18, Target: string, data: Record<string, string>, Labels = {}) {
   const [volume, directory] = major === 15 ? [OLD_PATH, OLD_PATH] : [HOME, `${HOME}/18/docker`];
   const image = { Env: [`PG_MAJOR=${major}`, `PGDATA=${directory}`], Cmd: ['postgres'], volumes: [volume] };
-  const spec = { TaskTemplate: { ContainerSpec: { Mounts: [{ Type: 'volume', Source: 'data', Target } as const] } } };
+  const spec = {
+    Labels,
+    TaskTemplate: { ContainerSpec: { Mounts: [{ Type: 'volume', Source: 'data', Target } as const] } },
+  };
   const found = Object.entries(data).map(
     ([path, version]) => ({ path, server: { name: 'PostgreSQL', version } }) as const,
   );
@@ -56,11 +59,9 @@ test('a copy of a database in an unrelated volume does not count', async () => {
   await expect(startWithoutPlan({ old: OLD_PATH, copies: '/copies' }, 'copies')).resolves.toBeUndefined();
 });
 
-test.each([
-  ['auto', true],
-  ['self-upgrading', false],
-  ['off', false],
-])('with ruche.database set to %s, the check applies: %s', (value, isChecked) => {
-  const recorded = { 'ruche.database.server': 'PostgreSQL 18', 'ruche.database.directory': `${HOME}/18/docker` };
-  expect(mayOverlookData({ Labels: { ...recorded, 'ruche.database': value } })).toBe(isChecked);
-});
+test.each(['self-upgrading', 'off'])(
+  'with ruche.database set to %s, PostgreSQL starts beside older data',
+  async (value) => {
+    await expect(start(18, HOME, { '.': '15' }, { 'ruche.database': value })).resolves.toBeUndefined();
+  },
+);

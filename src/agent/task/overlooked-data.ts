@@ -15,6 +15,7 @@ import {
   formatServer,
   type ImageSettings,
   isWithinPath,
+  labelValue,
   type Mount,
   mountAbove,
   normalPath,
@@ -24,11 +25,6 @@ import type { FindDatabases } from '../dependencies.ts';
 import { agentError } from '../errors.ts';
 
 const targetOf = ({ Target = '' }: Mount) => normalPath(Target);
-
-/** Only the data directory of PostgreSQL depends on its version. An image that upgrades its data finds that itself. */
-export function mayOverlookData({ Labels = {} }: ServiceSpec): boolean {
-  return databaseOf({ Labels })?.name === 'PostgreSQL' && Labels['ruche.database'] !== 'self-upgrading';
-}
 
 /**
  * @param spec A spec whose templates are expanded. Its labels may describe an earlier image.
@@ -43,7 +39,9 @@ export async function refuseOverlookedData(
 ): Promise<void> {
   const server = findServer(spec, image);
   const directory = findDataDirectory(spec, image);
+  // Only the data directory of PostgreSQL depends on its version. An image that upgrades its data finds that itself.
   if (server?.name !== 'PostgreSQL' || directory === undefined) return;
+  if (labelValue(spec, 'ruche.database') === 'self-upgrading') return;
   const mounts = spec.TaskTemplate?.ContainerSpec?.Mounts ?? [];
   const own = mountAbove([...mounts, ...image.volumes.map((Target) => ({ Target }))], directory);
   const stored = mounts.filter(({ Type, Source }) => Type !== 'tmpfs' && Boolean(Source));

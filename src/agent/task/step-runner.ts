@@ -3,7 +3,6 @@ import type { ContainerCreate, ContainerInspect, Engine } from '../../engine/ind
 import {
   type ContainerId,
   cdiDeviceNames,
-  databaseOf,
   dataNameOf,
   describeVolumeProblem,
   downloadPinOf,
@@ -70,10 +69,9 @@ import {
   stoppedContainerInfo,
   toContainerInfo,
 } from './container-info.ts';
+import type { DataGuard } from './data-guard.ts';
 import type { StepKind } from './events.ts';
 import { withUnlimitedStart } from './health.ts';
-import { mayOverlookData, refuseOverlookedData } from './overlooked-data.ts';
-import { refuseSecondServer } from './second-server.ts';
 import type { WorkQueue } from './work-queue.ts';
 
 /** What a node needs to get the image of a task that it will be assigned. */
@@ -108,6 +106,7 @@ export interface StepRunnerOptions extends PrepareFilesOptions {
   readonly addDevices?: AddDevices | undefined;
   /** Undefined if the node has no volumes. */
   readonly checkVolume?: CheckVolume | undefined;
+  readonly guard: DataGuard;
   /** Undefined in the runner of a stand-in. */
   readonly findDatabases?: FindDatabases | undefined;
   readonly stopStandIns?: StopStandIns | undefined;
@@ -272,7 +271,7 @@ export class StepRunner {
   }
 
   async #create(target: StepTarget, signal: AbortSignal): Promise<ContainerInfo> {
-    const { describe, stopStandIns } = this.#options;
+    const { describe, stopStandIns, guard, images, findDatabases } = this.#options;
     const template = requireTemplate(target.task, target.template);
     const plan = planContainer(target.task, template, await describe(signal));
     for (const mount of plan.create.HostConfig?.Mounts ?? [])
@@ -282,34 +281,12 @@ export class StepRunner {
       await this.#checkVolumes(plan.create.HostConfig?.Mounts ?? [], signal);
     if (target.task.Volumes !== undefined) await this.#requireData(target.task.Volumes, signal);
     await this.#checkBindSources(bindSources(plan.create.HostConfig?.Mounts ?? []));
-    await this.#checkDatabase(template, plan, signal);
-    await this.#checkOtherServers(template, plan, signal);
+    const image = async () => images.engineReference(await this.#exactImage(template, signal));
+    if (findDatabases !== undefined)
+      await guard.checkFiles({ template, create: plan.create, image }, findDatabases, signal);
     return this.#withProjectMounts('create', target, plan, signal, (provided) =>
       this.#createPlanned(target, provided, signal),
     );
-  }
-
-  async #checkDatabase(template: TaskTemplate, { create }: ContainerPlan, signal: AbortSignal): Promise<void> {
-    const { clock, engine, images, findDatabases } = this.#options;
-    const { ServiceLabels: Labels = {} } = template;
-    if (findDatabases === undefined || !mayOverlookData({ Labels })) return;
-    const { Entrypoint: Command = [], Cmd: Args = [], Env = [], HostConfig: { Mounts = [] } = {} } = create;
-    const spec = { Labels, TaskTemplate: { ContainerSpec: { Command, Args, Env, Mounts } } };
-    const reference = images.engineReference(await this.#exactImage(template, signal));
-    const deadline = { what: 'looking for the data of the database', timeoutMs: INSPECT_TIMEOUT_MS, signal };
-    await withDeadline(clock, deadline, async (inner) => {
-      const image = await engine.findImage(reference, inner);
-      await refuseOverlookedData(spec, { ...image?.process, volumes: image?.volumes ?? [] }, findDatabases, inner);
-    });
-  }
-
-  async #checkOtherServers(template: TaskTemplate, { create }: ContainerPlan, signal: AbortSignal): Promise<void> {
-    const { clock, engine } = this.#options;
-    const database = databaseOf({ Labels: template.ServiceLabels ?? {} });
-    if (database === undefined) return;
-    const deadline = { what: 'looking for another server of the database', timeoutMs: INSPECT_TIMEOUT_MS, signal };
-    const containers = await withDeadline(clock, deadline, (inner) => engine.listContainers(undefined, inner));
-    refuseSecondServer(database.directory, create.HostConfig?.Mounts ?? [], containers);
   }
 
   /** Copying files can take long, so it happens outside of the work queue. */
@@ -464,7 +441,7 @@ export class StepRunner {
     signal: AbortSignal,
     plan?: ContainerPlan,
   ): Promise<ContainerInfo | undefined> {
-    const { clock, engine, describe } = this.#options;
+    const { clock, engine, describe, guard } = this.#options;
     const { id } = requireContainer(task, container);
     const deadline = { what: `starting container ${id}`, timeoutMs: START_TIMEOUT_MS, signal };
     return this.#enqueue('start', template, signal, async () => {
@@ -483,7 +460,9 @@ export class StepRunner {
         const sandbox = await this.#prepareNetwork({ task, template }, signal);
         await withDeadline(clock, deadline, async () => sandbox?.linked);
       }
-      await withDeadline(clock, deadline, (inner) => engine.startContainer(id, inner, this.#prepared.get(task.ID)));
+      const start = () =>
+        withDeadline(clock, deadline, (inner) => engine.startContainer(id, inner, this.#prepared.get(task.ID)));
+      await guard.startAlone(id, template, start, signal);
       return this.#inspectInfo(id, signal);
     });
   }

@@ -556,6 +556,7 @@ export class TaskManager {
         if (error instanceof AssertionFailed || !(error instanceof RucheError))
           log.error({ taskId: task.ID, step, reason: messageOf(error), error }, 'task step failed unexpectedly');
         const temporary = isRetryable(error);
+        const awaitsPredecessor = error instanceof RucheError && error.code === 'data-in-use-by-predecessor';
         // An engine quotes the options of a mount that fails, and viewers can read the error but not the options.
         const text = maskPasswords(messageOf(error));
         this.#dispatch(entry, {
@@ -564,6 +565,7 @@ export class TaskManager {
           text,
           temporary,
           ...(isImageError(error) && { reason: 'image-unavailable' }),
+          ...(awaitsPredecessor && { reason: 'predecessor-running' }),
         });
       },
     );

@@ -136,7 +136,7 @@ export interface ContainerInspect {
   };
   readonly HostConfig?: Pick<
     HostConfig,
-    'PortBindings' | 'Dns' | 'LogConfig' | 'CapAdd' | 'CapDrop' | 'Privileged' | 'RestartPolicy'
+    'PortBindings' | 'Dns' | 'LogConfig' | 'CapAdd' | 'CapDrop' | 'Privileged' | 'RestartPolicy' | 'Mounts'
   >;
   /** Only a volume has a name. */
   readonly Mounts?: ReadonlyArray<{

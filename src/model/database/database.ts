@@ -91,27 +91,68 @@ function runsServer(words: readonly string[], { servers }: Database): boolean {
   return shellCommandsOf(words).some((command) => servers.includes(startedProgram(command, servers[0]) ?? ''));
 }
 
+interface OtherStore {
+  readonly name: string;
+  /** Where its official image keeps the data, unless the command or a variable says otherwise. A cache has none. */
+  readonly directories: readonly string[];
+  readonly directoryOption?: RegExp;
+  readonly directoryVariable?: string;
+}
+
+const REDIS_DATA = { directories: ['/data'], directoryOption: /\s--dir ["']?(\/[^\s"';]+)/ };
+
 /** The other data stores whose images start a server directly, by the name of that program. */
-const OTHER_STORES: ReadonlyMap<string, string> = new Map([
-  ['cassandra', 'Cassandra'],
-  ['couchdb', 'CouchDB'],
-  ['etcd', 'etcd'],
-  ['influxd', 'InfluxDB'],
-  ['memcached', 'Memcached'],
-  ['mongod', 'MongoDB'],
-  ['mongos', 'MongoDB'],
-  ['pgbouncer', 'PgBouncer'],
-  ['redis-server', 'Redis'],
-  ['sqlservr', 'SQL Server'],
-  ['valkey-server', 'Valkey'],
+const OTHER_STORES: ReadonlyMap<string, OtherStore> = new Map([
+  ['cassandra', { name: 'Cassandra', directories: ['/var/lib/cassandra'] }],
+  ['couchdb', { name: 'CouchDB', directories: ['/opt/couchdb/data'] }],
+  [
+    'etcd',
+    {
+      name: 'etcd',
+      directories: [],
+      directoryOption: /\s--?data-dir[= ]["']?(\/[^\s"';]+)/,
+      directoryVariable: 'ETCD_DATA_DIR',
+    },
+  ],
+  ['influxd', { name: 'InfluxDB', directories: ['/var/lib/influxdb', '/var/lib/influxdb2'] }],
+  ['memcached', { name: 'Memcached', directories: [] }],
+  ['mongod', { name: 'MongoDB', directories: ['/data/db'], directoryOption: /\s--dbpath[= ]["']?(\/[^\s"';]+)/ }],
+  ['mongos', { name: 'MongoDB', directories: [] }],
+  ['pgbouncer', { name: 'PgBouncer', directories: [] }],
+  ['redis-server', { name: 'Redis', ...REDIS_DATA }],
+  ['sqlservr', { name: 'SQL Server', directories: ['/var/opt/mssql/data'] }],
+  ['valkey-server', { name: 'Valkey', ...REDIS_DATA }],
 ]);
 
 /** Returns the database or the cache whose server a service starts. Every port of such a service belongs to that server. */
 export function findDataStore(spec: ServiceSpec, image: ImageProcess): string | undefined {
+  return recognizeDatabase(spec, image) ?? findOtherStore(spec, image)?.name;
+}
+
+function findOtherStore(spec: ServiceSpec, image: ImageProcess): OtherStore | undefined {
   if (labelValue(spec, 'ruche.database') === 'off') return undefined;
   // A server that an earlier command starts may only assist an application in the same container.
   const command = shellCommandsOf(effectiveCommand(spec, image)).at(-1) ?? '';
-  return recognizeDatabase(spec, image) ?? OTHER_STORES.get(startedProgram(command, image.Cmd?.[0]) ?? '');
+  return OTHER_STORES.get(startedProgram(command, image.Cmd?.[0]) ?? '');
+}
+
+/** The server of a recognized store, with the directories of its container that no other server may open. */
+export interface DataServer {
+  readonly store: string;
+  readonly directories: readonly string[];
+}
+
+/** Returns the server that a service starts, if it is that of a recognized store that keeps files. */
+export function findDataServer(spec: ServiceSpec, image: ImageProcess): DataServer | undefined {
+  const [database, directory] = [recognizeDatabase(spec, image), findDataDirectory(spec, image)];
+  if (database !== undefined && directory !== undefined) return { store: database, directories: [directory] };
+
+  const other = findOtherStore(spec, image);
+  // Sentinel is a mode of the same program as Redis, and it keeps no data.
+  if (other === undefined || effectiveCommand(spec, image).join(' ').includes(' --sentinel')) return undefined;
+  const chosen = chosenDirectory(spec, image, other);
+  const directories = chosen === undefined ? other.directories : [chosen];
+  return directories.length === 0 ? undefined : { store: other.name, directories };
 }
 
 /** Returns the release of the server that a service starts, if that is a recognized database. */
@@ -153,12 +194,20 @@ export function checkedDatabaseOf(spec: ServiceSpec): RecognizedDatabase | undef
 export function findDataDirectory(spec: ServiceSpec, image: ImageProcess): string | undefined {
   const name = recognizeDatabase(spec, image);
   const database = DATABASES.find((each) => each.name === name);
-  if (database === undefined) return undefined;
-  const [, option] = database.directoryOption.exec(effectiveCommand(spec, image).join(' ')) ?? [];
-  const prefix = `${database.directoryVariable}=`;
+  return database && (chosenDirectory(spec, image, database) ?? database.directory);
+}
+
+/** Returns the data directory that the command or a variable of a service names. */
+function chosenDirectory(
+  spec: ServiceSpec,
+  image: ImageProcess,
+  { directoryOption, directoryVariable }: Pick<OtherStore, 'directoryOption' | 'directoryVariable'>,
+): string | undefined {
+  const [, option] = directoryOption?.exec(effectiveCommand(spec, image).join(' ')) ?? [];
+  const prefix = `${directoryVariable}=`;
   const environment = [...(image.Env ?? []), ...(spec.TaskTemplate?.ContainerSpec?.Env ?? [])];
-  const variable = environment.findLast((entry) => entry.startsWith(`${prefix}/`))?.slice(prefix.length);
-  return normalPath(option ?? variable ?? database.directory);
+  const chosen = option ?? environment.findLast((entry) => entry.startsWith(`${prefix}/`))?.slice(prefix.length);
+  return chosen === undefined ? undefined : normalPath(chosen);
 }
 
 /** Returns the mount that has the data directory of a service, if a deployment has recognized a database there. */

@@ -3,3 +3,4 @@ export * from './database-logins.ts';
 export * from './database-server.ts';
 export * from './database-sharing.ts';
 export * from './dump-commands.ts';
+export * from './second-server.ts';

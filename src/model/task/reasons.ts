@@ -48,6 +48,8 @@ export type TaskErrorReason =
   /** The node waits for the registry, for the transfer of the image, or for the managers to resolve the tag. */
   | 'image-pending'
   | 'image-unavailable'
+  /** The task starts only when the one that it replaces has stopped, because both are servers with the same files. */
+  | 'predecessor-running'
   /** The availability budget keeps the task on its drained node. */
   | 'drain-blocked'
   | 'other';

@@ -63,6 +63,8 @@ export interface AncestryProof {
   readonly isComplete: boolean;
   /** The IDs of the records that another node has taken over, in a failover or a move that the store has forgotten. */
   readonly supersededIds?: readonly string[];
+  /** The IDs of the records whose standby has a complete copy, but has not responded. */
+  readonly unprovenIds?: readonly string[];
 }
 
 /** What a standby has stored about one volume at the end of a sync. */

@@ -185,7 +185,7 @@ export function describeVolumeProblem(name: string, node: string, problem: Volum
   const reset = commandOf({ Kind: 'accept-volume', Volume: name });
   switch (problem) {
     case 'missing':
-      return `${volume} is missing on ${node}; restore it, or start without its data: ${reset}`;
+      return `${volume} is missing on ${node}; restore it, mount its disk, or start without its data: ${reset}`;
     case 'replaced':
       return `${volume} on ${node} is not the one that had the data; restore a copy from ${quoteCommand({ Kind: 'search-snapshots', Name: name })}, or accept it as it is: ${reset}`;
     case 'superseded':

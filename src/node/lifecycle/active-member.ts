@@ -517,10 +517,11 @@ export class ActiveMember {
   }
 
   #volumeCheck(): CheckVolume | undefined {
-    const { checkVolume, clock, log, leaderIo } = this.#options.context;
+    const { checkVolume, clock, log, leaderIo, volumesInUseAtStart = new Set<string>() } = this.#options.context;
     const requestProof = (signal: AbortSignal) =>
       requestAncestryProof(this.#connections, leaderIo?.volumes, this.#member.nodeId, signal);
-    return checkVolume && withAncestryProof(checkVolume, { clock, log, epoch: () => this.#epoch, requestProof });
+    const options = { clock, log, epoch: () => this.#epoch, requestProof, volumesInUseAtStart };
+    return checkVolume && withAncestryProof(checkVolume, options);
   }
 
   /** Tells the managers that the host is shutting down, and waits until its standbys have taken over. It never rejects. */

@@ -11,7 +11,13 @@ function start(respond: AncestryProofOptions['requestProof'], epoch: AncestryPro
   const clock = new ManualClock();
   const requestProof = vi.fn(respond);
   const inner = vi.fn(async () => ({}));
-  const check = withAncestryProof(inner, { clock, log: { warn: () => undefined }, epoch, requestProof });
+  const check = withAncestryProof(inner, {
+    clock,
+    log: { warn: () => undefined },
+    epoch,
+    requestProof,
+    volumesInUseAtStart: new Set(['used']),
+  });
   return { clock, requestProof, inner, check: (volume: ExpectedVolume) => check(volume, never) };
 }
 
@@ -28,18 +34,32 @@ test('all volumes wait for one proof, which is not repeated', async () => {
   expect(requestProof).toHaveBeenCalledTimes(1);
 });
 
-test('a start waits five seconds in all for a silent standby, and a later one asks again', async () => {
-  const { clock, requestProof, check } = start(
+test('a volume waits while its standby is silent, unless its data is known to be current', async () => {
+  let unprovenIds = [pooled.ID, 'new-generation', 'in-use'];
+  const { clock, check } = start(async () => ({ isComplete: unprovenIds.length === 0, unprovenIds }));
+  await expect(check(pooled)).rejects.toThrow(/waiting for the standby of volume data.*ruche volume reset data/);
+  const current = [
+    { ...pooled, ID: 'without-standby' },
+    { ...pooled, ID: 'new-generation', State: 'unmarked' },
+    { ...pooled, ID: 'new-generation' },
+    { ...pooled, ID: 'in-use', Name: 'used' },
+  ] as const;
+  for (const volume of current) expect(await check(volume), volume.ID).toEqual({});
+
+  unprovenIds = ['other'];
+  expect(await check(pooled)).toEqual({});
+  unprovenIds = [pooled.ID];
+  clock.advance(3_600_000);
+  expect(await check(pooled), 'a later task').toEqual({});
+});
+
+test('a volume waits while no manager can compare it', async () => {
+  const { clock, check } = start(
     (signal) => new Promise((_, reject) => signal.addEventListener('abort', () => reject(signal.reason))),
   );
-  for (const attempts of [1, 2]) {
-    const first = check(pooled);
-    clock.advance(5_000);
-    await first;
-    await check(pooled);
-    expect(requestProof).toHaveBeenCalledTimes(attempts);
-    clock.advance(60_000);
-  }
+  const first = check(pooled);
+  clock.advance(5_000);
+  await expect(first).rejects.toMatchObject({ code: 'standby-silent' });
 });
 
 test('a restart without a manager does not use up the proof, and a restored cluster gets another', async () => {

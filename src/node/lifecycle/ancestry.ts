@@ -6,8 +6,9 @@ import type { CheckVolume } from '../../agent/index.ts';
 import { type Clock, type Log, messageOf, withTimeout } from '../../base/index.ts';
 import type { VolumeIo } from '../../control/index.ts';
 import type { Manager } from '../../manager/index.ts';
-import type { AncestryProof, NodeId } from '../../model/index.ts';
+import type { AncestryProof, ExpectedVolume, NodeId } from '../../model/index.ts';
 import { nodeAncestry } from '../../rpc/index.ts';
+import { nodeError } from '../errors.ts';
 import type { MemberConnections } from './member-connections.ts';
 
 /** A start checks each of its volumes several times. While a standby is silent, only the first check waits for it. */
@@ -22,6 +23,8 @@ export interface AncestryProofOptions {
    */
   readonly epoch: () => number | undefined;
   readonly requestProof: (signal: AbortSignal) => Promise<AncestryProof>;
+  /** Nobody has replaced the disk under a running task, so these volumes need not wait for a silent standby. */
+  readonly volumesInUseAtStart: ReadonlySet<string>;
 }
 
 /**
@@ -32,41 +35,57 @@ export interface AncestryProofOptions {
  * After such a restore, the store can lack a failover. The leader's volume checks find the newer data on its node and
  * make new tasks wait, but a task can be assigned before that. The proof keeps that task from starting. It marks nothing,
  * because the user may still choose this node's data.
+ *
+ * While the standby of a volume is silent, its first task waits. A new generation does not, because a failover, a restore
+ * or a user has just chosen that data.
  */
 export function withAncestryProof(check: CheckVolume, options: AncestryProofOptions): CheckVolume {
-  const { clock, log, epoch, requestProof } = options;
+  const { clock, log, epoch, requestProof, volumesInUseAtStart } = options;
   const deadline = { timeoutMs: nodeAncestry.timeoutMs, what: 'asking the standbys for their copies' };
-  let proof = Promise.resolve<readonly string[]>([]);
+  /** The last result, or `undefined` if no manager has responded. */
+  let result: AncestryProof | undefined;
+  let pending: Promise<void> | undefined;
   let epochOfProof: number | undefined;
   let nextProofAt = Number.NEGATIVE_INFINITY;
-  let supersededIds: readonly string[] = [];
+  /** The IDs of the records that have passed the check since the daemon started. */
+  const accepted = new Set<string>();
 
-  /** Returns the IDs of the records that are superseded. */
-  async function prove(): Promise<readonly string[]> {
+  async function prove(): Promise<void> {
     epochOfProof = epoch();
     nextProofAt = clock.now() + RETRY_MS;
-    supersededIds = [];
     try {
-      const result = await withTimeout(clock, deadline, requestProof);
-      supersededIds = result.supersededIds ?? [];
+      result = await withTimeout(clock, deadline, requestProof);
       if (result.isComplete) nextProofAt = Number.POSITIVE_INFINITY;
     } catch (error) {
-      log.warn({ reason: messageOf(error) }, 'starting a task before its volumes were compared with their standby');
+      result = undefined;
+      log.warn({ reason: messageOf(error) }, 'failed to compare the volumes with their standbys');
     }
-    return supersededIds;
   }
 
-  function isProofDue(recordId: string): boolean {
+  const isSuperseded = ({ ID }: ExpectedVolume) => result?.supersededIds?.includes(ID) === true;
+
+  function isInDoubt({ ID, Name, State }: ExpectedVolume): boolean {
+    if (epoch() === undefined || State !== 'marked' || accepted.has(ID) || volumesInUseAtStart.has(Name)) return false;
+    return result === undefined || result.unprovenIds?.includes(ID) === true;
+  }
+
+  function isProofDue(expected: ExpectedVolume): boolean {
     if (epoch() === undefined) return false;
-    return epoch() !== epochOfProof || clock.now() >= nextProofAt || supersededIds.includes(recordId);
+    return epoch() !== epochOfProof || clock.now() >= nextProofAt || isSuperseded(expected) || isInDoubt(expected);
   }
 
   return async (expected, signal) => {
-    if (expected.IsPooled && expected.State !== 'new') {
-      if (isProofDue(expected.ID)) proof = prove();
-      if ((await proof).includes(expected.ID)) return { problem: 'superseded' };
-    }
-    return await check(expected, signal);
+    if (!expected.IsPooled || expected.State === 'new') return await check(expected, signal);
+    if (pending === undefined && isProofDue(expected))
+      pending = prove().finally(() => {
+        pending = undefined;
+      });
+    await pending;
+    if (isSuperseded(expected)) return { problem: 'superseded' };
+    if (isInDoubt(expected)) throw nodeError('standby-silent', { volume: expected.Name });
+    const found = await check(expected, signal);
+    if (found.problem === undefined && epoch() !== undefined) accepted.add(expected.ID);
+    return found;
   };
 }
 

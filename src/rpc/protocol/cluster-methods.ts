@@ -349,7 +349,9 @@ export const nodeAncestry = callMethod({
   channel: 'control',
   maxConcurrent: 1,
   request: nothing,
-  response: packed(object({ isComplete: bool }, { supersededIds: list(identifier()) })),
+  response: packed(
+    object({ isComplete: bool }, { supersededIds: list(identifier()), unprovenIds: list(identifier()) }),
+  ),
   // A task waits for the response.
   timeoutMs: 5_000,
 });

@@ -7,6 +7,7 @@ import {
   SNAPSHOT_REASONS,
   type StandbyEntry,
 } from '../../model/index.ts';
+import type { DirectoryIdentity } from '../../os/index.ts';
 import type { TrashEntry, TrashStart, VolumeMark } from '../host/marks.ts';
 import type { LocalSnapshot } from '../pool/retention.ts';
 import type { FileListing } from '../project/file-set.ts';
@@ -55,6 +56,7 @@ export const markFormat = new StoredFormat<VolumeMark>({
     IsRequired: boolean,
     Hostnames: Optional(text),
     Fingerprint: text,
+    HostDirectory: Optional(object<DirectoryIdentity>({ inode: text, createdAt: number, mountPoint: text })),
     IsSuperseded: flag,
     IsUnidentified: flag,
     IsRetired: flag,

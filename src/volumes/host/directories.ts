@@ -8,7 +8,14 @@ import { dirname } from 'node:path';
 import { checkStackVolume } from '../../agent/index.ts';
 import { messageOf } from '../../base/index.ts';
 import type { ContainerInspect, Engine } from '../../engine/index.ts';
-import { STACK_LABEL, taskIdOf, VOLUME_NAME, type VolumeReference } from '../../model/index.ts';
+import {
+  boundPathOf,
+  isHostPath,
+  STACK_LABEL,
+  taskIdOf,
+  VOLUME_NAME,
+  type VolumeReference,
+} from '../../model/index.ts';
 import { isEmptyHostDirectory, statHostPath } from '../../os/index.ts';
 import { refused } from '../errors.ts';
 import { createPooledData, type InitialData, isLost, requireReachable } from '../pool/pooled-data.ts';
@@ -145,6 +152,17 @@ export async function removeEndedTasks(engines: HostEngines, name: string, signa
   const user = users.find(({ State, Config }) => State.Running || taskIdOf(Config.Labels) === undefined);
   if (user !== undefined) throw refused(`${describeContainer(user)} uses volume ${name}`);
   for (const { Id } of users) await engines.engine.removeContainer(Id, signal);
+}
+
+/** Returns where this node has a host path, or the one to which a volume is bound. Any other volume has none. */
+export async function findHostPath(
+  { engine, locatePath }: HostEngines,
+  name: string,
+  signal: AbortSignal,
+): Promise<string | undefined> {
+  if (isHostPath(name)) return locatePath?.(name) ?? name;
+  const volume = await engine.findVolume(name, signal);
+  return volume && boundPathOf(volume.driver, volume.options);
 }
 
 export async function probeHostPath(

@@ -1,18 +1,18 @@
 /** Examines the files of a volume in a jail, because they are untrusted. */
-import { formatServer, isHostPath, serverOfFile, type VolumeReference } from '../../model/index.ts';
-import { describeExit, exec, jailCommand, readScript, TOOL_ENVIRONMENT } from '../../os/index.ts';
+import { formatServer, serverOfFile, type VolumeReference } from '../../model/index.ts';
+import { describeExit, exec, jailCommand, readScript, statHostPath, TOOL_ENVIRONMENT } from '../../os/index.ts';
 import { failed } from '../errors.ts';
 import type { DatabaseSearch, VolumeResults } from '../transport/operations.ts';
 import { jailOf } from './archive.ts';
-import { findDirectory, type HostEngines, probeHostPath } from './directories.ts';
+import { findDirectory, findHostPath, type HostEngines } from './directories.ts';
 import { identityOf } from './staging.ts';
 
 /** Returns the directory of a volume or a host path, or `undefined` if it has none that the daemon can read. */
 async function readableDirectory(engines: HostEngines, volume: VolumeReference, signal: AbortSignal) {
   const { Name } = volume;
   if (process.getuid?.() !== 0) return undefined;
-  if (isHostPath(Name))
-    return (await probeHostPath(engines, Name)) === 'missing' ? undefined : (engines.locatePath?.(Name) ?? Name);
+  const hostPath = await findHostPath(engines, Name, signal);
+  if (hostPath !== undefined) return (await statHostPath(hostPath)) === undefined ? undefined : hostPath;
   const found = await engines.engine.findVolume(Name, signal);
   if (found?.driver !== 'local' || Object.keys(found.options).length > 0) return undefined;
   const directory = await findDirectory(engines, volume, signal);

@@ -5,11 +5,11 @@ import { existsSync } from 'node:fs';
 import { mkdir, readdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { isHostPath } from '../../model/index.ts';
-import { statHostPath, syncDirectory } from '../../os/index.ts';
+import { identifyHostDirectory, isEmptyHostDirectory, statHostPath, syncDirectory } from '../../os/index.ts';
 import { isRefusedFile } from '../errors.ts';
 import { markFormat } from '../formats/formats.ts';
-import type { HostEngines } from './directories.ts';
-import { type MarkStorage, skipRefusedMark, type VolumeMark } from './marks.ts';
+import { findHostPath, type HostEngines } from './directories.ts';
+import { type FoundDirectory, type MarkStorage, skipRefusedMark, type VolumeMark } from './marks.ts';
 import { identityOf, identityOfOwnDirectory } from './staging.ts';
 
 /** The fingerprint of data whose identity cannot be determined, such as a host path. Only its existence is checked. */
@@ -52,6 +52,7 @@ export async function openMarkFiles(engines: HostEngines, directory: string): Pr
       await syncDirectory(directory);
     },
     fingerprint: (name, signal) => fingerprintOfData(engines, name, signal),
+    findHostDirectory: (name, signal) => findHostDirectory(engines, name, signal),
     // The mark of a volume in the trash is not read again after the user has moved it away.
     findRefusal: () => [...refusals].find(([file]) => existsSync(file))?.[1],
   };
@@ -62,8 +63,8 @@ export async function openMarkFiles(engines: HostEngines, directory: string): Pr
  * does not exist.
  *
  * Both engines create a directory for each volume, with the data in a subdirectory. The outer one identifies the
- * volume, because nothing is mounted on it. A host path has no identity: it can be on any file system, and editors
- * replace files, so its inode means nothing.
+ * volume, because nothing is mounted on it. A host path has no fingerprint, because editors and administrators
+ * replace it on purpose. `findHostDirectory` examines it instead.
  */
 async function fingerprintOfData(
   { engine, volumes, locatePath }: HostEngines,
@@ -81,4 +82,12 @@ async function fingerprintOfData(
   const identify = volumes.dataPath === undefined ? identityOf : identityOfOwnDirectory;
   // The daemon cannot see the directories of an engine that is in a container.
   return (await identify(dirname(await volumes.mountPoint(name, signal)))) ?? EXISTS;
+}
+
+async function findHostDirectory(engines: HostEngines, name: string, signal: AbortSignal): Promise<FoundDirectory> {
+  const path = process.getuid?.() === 0 ? await findHostPath(engines, name, signal) : undefined;
+  if (path === undefined) return { state: 'none' };
+  const identity = await identifyHostDirectory(path);
+  if (identity === undefined) return { state: (await statHostPath(path)) === undefined ? 'missing' : 'none' };
+  return { state: (await isEmptyHostDirectory(path)) ? 'empty' : 'filled', identity };
 }

@@ -1,18 +1,22 @@
 import { expect, test } from 'vitest';
 import type { ExpectedVolume } from '../../model/index.ts';
-import { type VolumeMark, VolumeMarks } from './marks.ts';
+import { type FoundDirectory, type VolumeMark, VolumeMarks } from './marks.ts';
 
 const never = new AbortController().signal;
 const expectedVolume = { ID: 'a', Name: 'data', Generation: 1, State: 'marked', IsRequired: true } as const;
 
 /** Returns a node that has marked its volume. */
-async function markedNode() {
-  const disk: { fingerprint?: string; mark?: VolumeMark | undefined } = { fingerprint: 'first' };
+async function markedNode(directory: FoundDirectory = { state: 'none' }) {
+  const disk: { fingerprint?: string; directory: FoundDirectory; mark?: VolumeMark | undefined } = {
+    fingerprint: 'first',
+    directory,
+  };
   const marks = new VolumeMarks({
     read: async () => disk.mark,
     write: async (mark) => void Object.assign(disk, { mark }),
     remove: async () => void Object.assign(disk, { mark: undefined }),
     fingerprint: async () => disk.fingerprint,
+    findHostDirectory: async () => disk.directory,
   });
   const problem = async (change: Partial<ExpectedVolume> = {}) =>
     (await marks.check({ ...expectedVolume, ...change }, never)).problem;
@@ -83,4 +87,24 @@ test('a late request retires no data that has arrived since', async () => {
   await retire();
   expect(await problem({ Generation: 3, State: 'unmarked' })).toBeUndefined();
   await retire();
+});
+
+const onDisk = { inode: '2', createdAt: 100, mountPoint: '/mnt/disk' };
+const onRoot = { inode: '7', createdAt: 50, mountPoint: '/' };
+const onShare = { inode: '9', createdAt: 0, mountPoint: '/mnt/share' };
+
+test.each([
+  ['an empty mount point', onDisk, { state: 'empty', identity: onRoot }, 'missing'],
+  ['a mount point with stray files', onDisk, { state: 'filled', identity: onRoot }, 'missing'],
+  ['a new, empty disk', onDisk, { state: 'empty', identity: { ...onDisk, createdAt: 200 } }, 'missing'],
+  ['a directory that is gone', onDisk, { state: 'missing' }, 'missing'],
+  ['an unmounted file share', onShare, { state: 'empty', identity: onRoot }, 'missing'],
+  ['the same directory without files', onDisk, { state: 'empty', identity: onDisk }, undefined],
+  ['a copy on a new disk', onRoot, { state: 'filled', identity: onDisk }, undefined],
+  ['a file share that invents inodes', onShare, { state: 'empty', identity: { ...onShare, inode: '1' } }, undefined],
+] as const)('host data that is now %s', async (_what, identity, found, expected) => {
+  const { disk, problem } = await markedNode({ state: 'filled', identity });
+  disk.directory = found;
+  expect(await problem()).toBe(expected);
+  expect(await problem({ Generation: 2, State: 'unmarked' }), 'after a reset').toBeUndefined();
 });

@@ -10,7 +10,8 @@
  * Store time is the clock that the managers share through Raft, in milliseconds. Unlike a wall clock, it never jumps.
  */
 import { type Instant, Semaphore } from '../../base/index.ts';
-import { type ExpectedVolume, equalCanonical, type VolumeCheck } from '../../model/index.ts';
+import { type ExpectedVolume, equalCanonical, isWithinPath, type VolumeCheck } from '../../model/index.ts';
+import type { DirectoryIdentity } from '../../os/index.ts';
 import { failed, isRefusedFile } from '../errors.ts';
 
 const UNKNOWN_ID = '';
@@ -22,6 +23,8 @@ const UNKNOWN_ID = '';
 export interface VolumeMark extends Pick<ExpectedVolume, 'ID' | 'Name' | 'Generation' | 'IsRequired' | 'Hostnames'> {
   /** Identifies the volume's directory. It differs for a volume that was deleted and created again. */
   readonly Fingerprint: string;
+  /** The directory in which the data was last seen, if it is a host path or a volume that is bound to one. */
+  readonly HostDirectory?: DirectoryIdentity;
   /** A later generation is on another node. */
   readonly IsSuperseded?: true;
   /**
@@ -127,6 +130,27 @@ function reportGeneration(mark: VolumeMark | undefined, fingerprint: string, exp
   return { generation: mark.Generation };
 }
 
+/** What a node finds at the host path that has the data of a record. */
+export type FoundDirectory =
+  /** The data is in a plain volume, or is a single file. */
+  | { readonly state: 'none' }
+  | { readonly state: 'missing' }
+  | { readonly state: 'empty' | 'filled'; readonly identity: DirectoryIdentity };
+
+/**
+ * Reports whether a host directory is evidently not the one that had the data. Another inode is not enough, because
+ * administrators copy directories to other disks, and some file systems invent their inodes.
+ */
+function hasLostData(known: DirectoryIdentity | undefined, found: FoundDirectory): boolean {
+  if (known === undefined || found.state === 'none') return false;
+  if (found.state === 'missing') return true;
+  const { inode, createdAt, mountPoint } = found.identity;
+  if (inode === known.inode && createdAt === known.createdAt) return false;
+  const isAbove = mountPoint === '/' || isWithinPath(known.mountPoint, mountPoint);
+  const isUnmounted = isAbove && mountPoint !== known.mountPoint;
+  return isUnmounted || (found.state === 'empty' && known.createdAt > 0);
+}
+
 /** Handles the error of a mark that is damaged or too new, which the node's status names. It rethrows any other error. */
 export function skipRefusedMark(error: unknown): undefined {
   if (!isRefusedFile(error)) throw error;
@@ -140,6 +164,8 @@ export interface MarkStorage {
   remove(name: string): Promise<void>;
   /** Returns `undefined` if there is no such volume or host path. */
   fingerprint(name: string, signal: AbortSignal): Promise<string | undefined>;
+  /** Storage without this method has only plain volumes. */
+  findHostDirectory?(name: string, signal: AbortSignal): Promise<FoundDirectory>;
   /** Returns the error of a mark that is damaged or too new, if one has been found. */
   findRefusal?(): string | undefined;
 }
@@ -171,6 +197,7 @@ export class VolumeMarks {
   async check(expected: ExpectedVolume, signal: AbortSignal): Promise<VolumeCheck> {
     const { State } = expected;
     const Fingerprint = await this.#storage.fingerprint(expected.Name, signal);
+    const directory = (await this.#storage.findHostDirectory?.(expected.Name, signal)) ?? { state: 'none' };
     return await this.#lock.run(async (): Promise<VolumeCheck> => {
       const mark = await this.#storage.read(expected.Name);
       const isMarkedVolume = mark !== undefined && mark.Fingerprint === Fingerprint;
@@ -185,10 +212,22 @@ export class VolumeMarks {
       const divergence = findDivergence(mark, Fingerprint, expected);
       if (divergence !== undefined) return divergence;
       if (isKnown ? !isMarkedVolume : State === 'marked') return { problem: 'replaced' };
-      const current = updatedMark(expected, Fingerprint, isKnown ? mark : undefined);
-      if (!equalCanonical(current, mark)) await this.#storage.write(current);
-      return { generation: current.Generation };
+      return await this.#confirm(expected, { Fingerprint, directory }, mark, isKnown ? mark : undefined);
     }, signal);
+  }
+
+  /** Updates the mark of the right volume, unless its host directory lacks the data. `known` is as for `updatedMark`. */
+  async #confirm(
+    expected: ExpectedVolume,
+    { Fingerprint, directory }: { readonly Fingerprint: string; readonly directory: FoundDirectory },
+    stored: VolumeMark | undefined,
+    known: VolumeMark | undefined,
+  ): Promise<VolumeCheck> {
+    if (hasLostData(known?.HostDirectory, directory)) return { problem: 'missing' };
+    const updated = updatedMark(expected, Fingerprint, known);
+    const current = 'identity' in directory ? { ...updated, HostDirectory: directory.identity } : updated;
+    if (!equalCanonical(current, stored)) await this.#storage.write(current);
+    return { generation: current.Generation };
   }
 
   /** Stores the result of a proof of ancestry, unless the mark has changed since. `undefined` means that the proof has succeeded. */

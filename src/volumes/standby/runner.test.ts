@@ -432,7 +432,7 @@ describe('the proof before a start', () => {
     const view = { find: () => [record], get: (_table: string, id: string) => nodeIds.find((each) => each === id) };
     const check = async () => (generation === undefined ? Promise.reject(new Error('silent')) : [{ generation }]);
     const manager = () => ({ view: () => view as unknown as View, storeNow: () => 0 });
-    const transport = { check } as unknown as StandbyTransport;
+    const transport = { check, describeStandby: check } as unknown as StandbyTransport;
     return new StandbyRunner({ clock: new ManualClock(), manager, transport }).proveAncestry(firstRecord.NodeID, never);
   }
 
@@ -441,17 +441,22 @@ describe('the proof before a start', () => {
     { State: 'released', Generation: 1, Until },
     { State: 'retired', Generation: 1, Until },
   ])('finds a forgotten failover to a node whose copy is $State', async (copy) => {
-    expect(await proveWith(copy, 3)).toEqual({ isComplete: true, supersededIds: [firstRecord.ID] });
+    expect(await proveWith(copy, 3)).toEqual({ isComplete: true, supersededIds: [firstRecord.ID], unprovenIds: [] });
   });
 
   test('accepts the generation that the store has assigned to that node, as in a restore that has failed', async () => {
     const proof = await proveWith({ State: 'retired', Generation: 3, Until }, 3);
-    expect(proof).toEqual({ isComplete: true, supersededIds: [] });
+    expect(proof).toEqual({ isComplete: true, supersededIds: [], unprovenIds: [] });
+  });
+
+  test('names the record whose synced standby is silent', async () => {
+    const proof = await proveWith({ State: 'synced', Generation: 2 }, undefined);
+    expect(proof).toMatchObject({ isComplete: false, unprovenIds: [firstRecord.ID] });
   });
 
   test('is incomplete while a holder is silent, unless that node was removed', async () => {
     const copy = { State: 'retired', Generation: 1, Until };
-    expect(await proveWith(copy, undefined)).toEqual({ isComplete: false, supersededIds: [] });
-    expect(await proveWith(copy, undefined, ['a'])).toEqual({ isComplete: true, supersededIds: [] });
+    expect(await proveWith(copy, undefined)).toEqual({ isComplete: false, supersededIds: [], unprovenIds: [] });
+    expect(await proveWith(copy, undefined, ['a'])).toEqual({ isComplete: true, supersededIds: [], unprovenIds: [] });
   });
 });

@@ -139,8 +139,8 @@ export class StandbyRunner implements StandbyIo {
 
   /**
    * Has a primary prove that its volumes descend from the copies on their standbys, and asks every other holder whether
-   * it has taken over. The primary asks for this before its first task with such a volume starts. If a node does not
-   * respond in time, the next sync and the next check of its volumes make up for that.
+   * it has taken over. The primary asks for this before its first task with such a volume starts. If a former primary
+   * does not respond in time, the next check of its volumes makes up for that.
    */
   async proveAncestry(nodeId: NodeId, signal: AbortSignal): Promise<AncestryProof> {
     const view = this.#options.manager().view();
@@ -148,8 +148,10 @@ export class StandbyRunner implements StandbyIo {
     const withinLimit = <T>(work: (inner: AbortSignal) => Promise<T>) =>
       this.#call('comparing the volumes with their copies', PROOF_TIMEOUT_MS, signal, work);
 
+    const unproven = new Set(records.filter(copyHolderOf));
     const proofs = Array.from(Map.groupBy(records, copyHolderOf), async ([standby, synced]) => {
       if (standby !== undefined) await withinLimit((inner) => this.prove(nodeId, standby, synced, inner));
+      for (const record of synced) unproven.delete(record);
     });
     const supersededIds = new Set<string>();
     const checks = Array.from(recordsByOtherHolder(view, records), async ([holder, held]) => {
@@ -157,7 +159,8 @@ export class StandbyRunner implements StandbyIo {
       for (const { ID } of takenOver) supersededIds.add(ID);
     });
     const results = await Promise.allSettled([...proofs, ...checks]);
-    return { isComplete: results.every(({ status }) => status === 'fulfilled'), supersededIds: [...supersededIds] };
+    const isComplete = results.every(({ status }) => status === 'fulfilled');
+    return { isComplete, supersededIds: [...supersededIds], unprovenIds: Array.from(unproven, ({ ID }) => ID) };
   }
 
   /** Returns the records of which a node has a volume with a generation that the store has forgotten. */

@@ -32,6 +32,7 @@ import { issueCertificate, SimulatedIdentity } from './certificates.ts';
 import type { ClusterData } from './cluster-data.ts';
 import { EngineLink } from './engine-link.ts';
 import type { Host } from './host.ts';
+import { volumeNamesOf } from './host-volumes.ts';
 import type { Caller, ManagerCalls } from './manager-calls.ts';
 import { SimulatedComponent } from './manager-component.ts';
 import type { MemberNetwork } from './member-network.ts';
@@ -310,6 +311,7 @@ export class Daemon {
   #createAgent(engine: EngineLink): Agent {
     const { host, random, seams, log, onRemoved } = this.#options;
     const { process } = this;
+    const running = host.engine.containers().filter(({ isRunning }) => isRunning);
     return createAgent({
       nodeId: host.nodeId,
       bootId: host.bootId,
@@ -347,6 +349,7 @@ export class Daemon {
         log,
         epoch: () => this.#epoch,
         requestProof: (signal) => this.#requestAncestryProof(signal),
+        volumesInUseAtStart: new Set(running.flatMap(volumeNamesOf)),
       }),
       files: seams.taskFiles(host.files),
       state: seams.agentState(agentStorage(host.agentFile, process, random)),

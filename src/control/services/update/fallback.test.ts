@@ -165,3 +165,22 @@ test('a pending global task is replaced when an update corrects its platform', (
   const { world, ID } = setup(1, placed('windows'));
   expect(update(world, ID, () => placed('linux'))).toEqual([0, 1]);
 });
+
+test('falls back to stop-first if the node keeps a second server from opening the files of the old one', () => {
+  const { world, ID } = setup(1, web(1));
+  const [old] = world.running(ID);
+  world.updateService(ID, toImage('web:2'));
+  world.settle();
+  const next = world.live(ID).find((task) => task.ID !== old?.ID) ?? expect.unreachable();
+  const waiting = {
+    State: 'starting',
+    Err: 'waiting for the previous task',
+    ErrReason: 'predecessor-running',
+  } as const;
+  const object = { ...next, Status: { ...next.Status, ...waiting } };
+  world.apply([{ preconditions: [], changes: [{ kind: 'put', table: 'task', object }] }]);
+  world.settle();
+  expect(world.live(ID)).toMatchObject([{ DesiredState: 'ready', Internal: { StartAfter: old?.ID } }]);
+  world.run(60);
+  expect(world.service(ID).UpdateStatus?.Message).toBe(FELL_BACK);
+});

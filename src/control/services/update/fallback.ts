@@ -65,8 +65,8 @@ export function decideFallback(view: View, service: Service, rollout: Rollout, c
     if (conflict === undefined) continue;
     const { blocked, old } = conflict;
     const needsAddress = blocked.Status.State === 'new';
-    // The capacity of other nodes is of no use to a global task.
-    if (needsAddress || !rollout.isGlobal) {
+    // The capacity of other nodes is of no use to a task that has its node, as every global one does.
+    if (needsAddress || blocked.NodeID === undefined) {
       releaseTime ??= rollout.releases.lastTime(view);
       const usableAt = releaseTime + RELEASE_MARGIN_MS + (needsAddress ? ADDRESS_COOLDOWN_MS : 0);
       if (now < Math.min(usableAt, waitLimit(view, service, blocked))) continue;
@@ -120,6 +120,7 @@ function admit(service: Service, rollout: Rollout, key: SlotKey): boolean {
 
 /** Reports whether the task could start if, and only if, the old tasks stopped. */
 export function isBlockedBy(view: View, task: Task, old: readonly Task[]): boolean {
+  if (task.Status.ErrReason === 'predecessor-running') return true;
   const fitsWithoutOld = (node: Node) => fitsOnNode(view, node, task, (other) => isLive(other) && !old.includes(other));
   const nodesOf = (tasks: readonly Task[]) => tasks.flatMap(({ NodeID }) => view.get('node', NodeID ?? '') ?? []);
   if (task.Status.State === 'pending')

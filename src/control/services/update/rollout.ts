@@ -268,7 +268,8 @@ export class Rollout {
 
 /** Reports whether a task is due to start, but the allocator or the scheduler has reported why it cannot. */
 export function isBlocked(task: Task): boolean {
-  return task.DesiredState === 'running' && !isAssigned(task) && task.Status.Err !== undefined;
+  if (task.DesiredState !== 'running' || task.Status.Err === undefined) return false;
+  return !isAssigned(task) || task.Status.ErrReason === 'predecessor-running';
 }
 
 /**
