@@ -155,10 +155,15 @@ describe('volume operations under traffic', { ...requirements, timeout: 400_000 
       await swarm.kill(primary);
       const stateOfPrimary = () => docker(`node inspect ${primary} --format {{.Status.State}}`);
       await expect.poll(stateOfPrimary, { timeout: OPERATION_TIMEOUT_MS }).toBe('down');
+      const liveTask = () =>
+        docker('service ps -q --filter desired-state=running --filter desired-state=ready shop_web');
+      const waiting = await liveTask();
       await ruche(`volume move shop_rows ${standby} --accept-data-loss --yes --detach`);
-      const holdsTasks = async () => (await docker('service ps --no-trunc shop_web')).split('\n').length;
-      const before = await holdsTasks();
-      await waitFor('the switch has begun', async () => (await holdsTasks()) > before, OPERATION_TIMEOUT_MS);
+      await waitFor(
+        'the switch has replaced the task',
+        async () => (await liveTask()) !== waiting,
+        OPERATION_TIMEOUT_MS,
+      );
       await expectNoFailure(() => runningTask('shop_web'));
       await swarm.start(primary);
     },
