@@ -481,6 +481,7 @@ export { findHold } from './volumes/holds/index.ts';
 export {
   activeOperations,
   allTrashedStacks,
+  awaitsStandby,
   canRebuild,
   canSnapshot,
   changedOperation,

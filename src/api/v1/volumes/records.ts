@@ -2,6 +2,7 @@ import { type Instant, withTimeout } from '../../../base/index.ts';
 import type { DiscardPlan, VolumeRecordInfo, VolumeResetRequest } from '../../../contract/index.ts';
 import {
   allOf,
+  awaitsStandby,
   canRebuild,
   describeRecordProblem,
   describeVolumeRecord,
@@ -205,7 +206,7 @@ async function resetVolume(ports: ApiPorts, exchange: Exchange, request: VolumeR
   const steps = [
     ...(isKept ? describeHandover(view, record, target) : await describeLoss()),
     ...users.map(({ Spec }) => `Restart the tasks of ${Spec.Name} that use it.`),
-    ...jobWarnings(view, users, 'empty').map(({ message }) => `Warning: ${message}.`),
+    ...jobWarnings(view, isKept ? [] : users, 'empty').map(({ message }) => `Warning: ${message}.`),
   ];
   const plan = planOf(exchange, request, { id: record.ID, name: what }, steps);
   if (request.Plan === undefined) return plan;
@@ -217,7 +218,10 @@ async function resetVolume(ports: ApiPorts, exchange: Exchange, request: VolumeR
   return plan;
 }
 
-/** Reports whether the host of a record has become another node, and says that it still has that very volume. */
+/**
+ * Reports whether a node says that it still has the very volume of a record, although no task may use it yet: the host has become
+ * another node, or its task waits for a silent standby.
+ */
 async function hasKeptVolume(
   ports: ApiPorts,
   view: View,
@@ -225,7 +229,9 @@ async function hasKeptVolume(
   target: Node,
   signal: AbortSignal,
 ): Promise<boolean> {
-  if (!mayBeSameHost(view, record.NodeID, target.ID) || isLeftBehind(record)) return false;
+  const isInDoubt =
+    target.ID === record.NodeID ? awaitsStandby(view, record) : mayBeSameHost(view, record.NodeID, target.ID);
+  if (!isInDoubt || isLeftBehind(record)) return false;
   // This check succeeds only if the volume's mark has the ID and the generation already.
   const expectedVolume = { ...expectedVolumeOf(record), State: 'marked' } as const;
   const [check] = await requireVolumes(ports).checkVolumes(target.ID, [expectedVolume], signal);
@@ -234,7 +240,11 @@ async function hasKeptVolume(
 
 function describeHandover(view: View, record: VolumeRecord, target: Node): Explanation[] {
   const hostname = nameOf('node', target);
-  const step = `Continue with ${describeVolumes([record.Name])} on ${hostname}, which has joined again as a new node, and reports that it still has the data. It keeps its backups and snapshots.`;
+  const reason =
+    target.ID === record.NodeID
+      ? 'without waiting for its standby'
+      : 'which has joined again as a new node, and reports that it still has the data';
+  const step = `Continue with ${describeVolumes([record.Name])} on ${hostname}, ${reason}. It keeps its backups and snapshots.`;
   const holder = view.get('node', copyHolderOf(record) ?? '');
   if (holder === undefined) return [step];
   const standby = nameOf('node', holder);

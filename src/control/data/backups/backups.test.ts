@@ -241,18 +241,18 @@ describe('the status', () => {
     expect(notes()).toEqual([]);
   });
 
-  test('warns that a recovery leaves out the backups of a global service on several nodes', () => {
+  test('warns that a recovery leaves out the dumps of a global service, but not its files', () => {
     const { world, now, record, home, other } = begin();
     const spec = database({ 'com.docker.stack.namespace': 'shop' }, 1, 'cache', 'agent');
     const { ID } = world.createService({ ...spec, Mode: { Global: {} } });
-    const warningsAfterSaving = (...nodes: Node[]) => {
-      const snapshot = { ID: 'a', Kind: 'files', Volumes: ['cache'], SizeBytes: 1, At: now() } as const;
+    const warningsAfterSaving = (Kind: 'files' | 'dump', ...nodes: Node[]) => {
+      const snapshot = { ID: 'a', Kind, Volumes: ['cache'], SizeBytes: 1, At: now() } as const;
       const snapshots = nodes.map((node) => ({ ...snapshot, NodeID: node.ID }));
       record(backups, ID, { kind: 'succeeded', result: { startedAt: now(), snapshots, errors: [] } });
       return backupStatuses(world.view, now()).flatMap(({ Warnings = [] }) => Warnings);
     };
-    expect(warningsAfterSaving(home)).toEqual([]);
-    expect(warningsAfterSaving(home, other)).toEqual([expect.stringContaining('the global service agent')]);
+    expect(warningsAfterSaving('files', home, other)).toEqual([]);
+    expect(warningsAfterSaving('dump', home)).toContainEqual(expect.stringContaining('the global service agent'));
   });
 
   test('names the mounts that a requested backup of the files has left out', () => {

@@ -3,6 +3,7 @@
 import { formatList, type Instant } from '../../../base/index.ts';
 import {
   advise,
+  copyHolderOf,
   type Explanation,
   type Node,
   type NodeId,
@@ -115,11 +116,19 @@ export function volumeReset(
   return allOf(writes.transactions());
 }
 
+/** Reports whether the node of a record may be keeping its tasks from starting, because the standby is silent. */
+export function awaitsStandby(view: View, record: VolumeRecord): boolean {
+  const tasks = tasksOfRecord(view, record);
+  const isWaiting = tasks.length > 0 && tasks.every(({ Status }) => Status.State !== 'running');
+  return isWaiting && copyHolderOf(record) !== undefined && record.Problem === undefined;
+}
+
 /**
  * Returns the transaction that moves a record to the new node of its host, and replaces the tasks of its users. The
  * record keeps its ID, so its backups and snapshots still belong to it.
  *
- * @param target A node that a user has chosen, for which `mayBeSameHost` holds, and that has the record's very volume.
+ * @param target A node that a user has chosen, for which `mayBeSameHost` holds, and that has the record's very volume. With
+ *   the record's own node, this only gives up the copy on the standby.
  */
 export function recordReassignment(view: View, record: VolumeRecord, target: Node, context: WriteContext): Transaction {
   checkReset(view, record, target);

@@ -13,6 +13,7 @@ export { conversionState, conversionsOf, findUnheldTask, isMisplaced } from './c
 export { copyReviewJob, isDataUnreachable, planCopyReview, type ReviewCopies } from './copy-review.ts';
 export { compareCredentials, databaseInVolume, specsOfStack } from './credentials.ts';
 export {
+  awaitsStandby,
   checkReset,
   recordReassignment,
   recordRemoval,
