@@ -48,7 +48,7 @@ export const agentError = defineErrors({
   ),
   'data-in-use-by-service': waitingFor(
     ({ service, ...conflict }: Conflict & { service: string }) =>
-      advise`${describeConflict(`a task of ${service}`, conflict)}; wait until it ends, give each its own volume, or run: ${{ Kind: 'remove-service', Service: service }}`,
+      `${describeConflict(`a task of ${service}`, conflict)}; stop that task, or give each its own volume`,
   ),
   'data-in-use-by-container': waitingFor(
     ({ container, ...conflict }: Conflict & { container: string }) =>

@@ -81,10 +81,14 @@ export function recognizeDatabase(spec: ServiceSpec, image: ImageProcess): Datab
   return runsServer(effectiveCommand(spec, image), database) ? database.name : undefined;
 }
 
-/** Reports whether a command, with its entrypoint, would start the server of a service's recognized database. */
-export function startsDatabaseOf(spec: ServiceSpec, command: readonly string[]): boolean {
-  const database = DATABASES.find(({ name }) => name === databaseOf(spec)?.name);
-  return database !== undefined && runsServer(command, database);
+/** Returns the image that the labels of a recognized database describe, for a manager that has not read it. */
+export function recordedImageOf(spec: ServiceSpec): ImageProcess {
+  const recorded = databaseOf(spec);
+  const database = DATABASES.find(({ name }) => name === recorded?.name);
+  if (recorded === undefined || database === undefined) return {};
+  const { variable, directoryVariable, servers } = database;
+  const directory = directoryVariable === undefined ? [] : [`${directoryVariable}=${recorded.directory}`];
+  return { Env: [`${variable}=`, ...directory], Entrypoint: ['docker-entrypoint.sh'], Cmd: servers.slice(0, 1) };
 }
 
 function runsServer(words: readonly string[], { servers }: Database): boolean {

@@ -1,6 +1,5 @@
 export * from './database.ts';
 export * from './database-logins.ts';
 export * from './database-server.ts';
-export * from './database-sharing.ts';
 export * from './dump-commands.ts';
 export * from './second-server.ts';

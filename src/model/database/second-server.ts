@@ -5,8 +5,9 @@
  * programs share volumes as they do under Compose.
  */
 import type { Mount } from '../spec/container-spec.ts';
+import type { ServiceSpec } from '../spec/service-spec.ts';
 import { boundPathOf, dataNameOf, mountAbove, normalPath } from '../volume/local-volumes.ts';
-import type { DataServer } from './database.ts';
+import { type DataServer, databaseOf } from './database.ts';
 import { DATABASE_NAMES } from './database-server.ts';
 
 /** A server with the mounts of its container. The templates in their sources must be expanded. */
@@ -36,6 +37,27 @@ export function findContestedDirectory(
     const location = locationOf(directory, server.mounts);
     return location !== undefined && opened.includes(location);
   });
+}
+
+/** Returns the server that a deployment has recognized in a service. Of the other stores, only a node knows the files. */
+export function recordedServerOf(spec: ServiceSpec): MountedServer | undefined {
+  const database = databaseOf(spec);
+  const mounts = spec.TaskTemplate?.ContainerSpec?.Mounts ?? [];
+  return database && { store: database.name, directories: [database.directory], mounts };
+}
+
+/** Like `findContestedDirectory`, for the recorded servers of two services if they ran on one node. */
+export function findSharedDirectory(
+  spec: ServiceSpec,
+  other: ServiceSpec,
+  relation: ServerRelation,
+): string | undefined {
+  const [server, otherServer] = [spec, other].map(recordedServerOf);
+  const directory = server && otherServer && findContestedDirectory(server, otherServer, relation);
+  if (server === undefined || directory === undefined) return undefined;
+  // A template gives each service or replica its own volume, but a successor gets that of its predecessor.
+  const isTemplate = mountAbove(server.mounts, directory)?.Source?.includes('{{');
+  return isTemplate && relation !== 'accepted-overlap' ? undefined : directory;
 }
 
 /** Returns a text that is equal for two writable directories of containers if they are the same one on the node. */

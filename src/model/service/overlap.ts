@@ -3,9 +3,9 @@
 import { labelValue } from '../labels/lookup.ts';
 import type { Mount } from '../spec/container-spec.ts';
 import type { ServiceSpec } from '../spec/service-spec.ts';
-import { IMPLICIT_VOLUME_LABEL } from '../volume/volume-record.ts';
-import { isExclusive } from './exclusive.ts';
+import { networkVolumeMounts, potentialDataMounts } from '../volume/local-volumes.ts';
 import { updatePolicy } from './policies.ts';
+import { isJob } from './service.ts';
 
 export const ROLLOUT_BLOCKS = ['UpdateConfig', 'RollbackConfig'] as const;
 export type RolloutBlock = (typeof ROLLOUT_BLOCKS)[number];
@@ -16,11 +16,18 @@ export function sharedWritableMount(spec: ServiceSpec): Mount | undefined {
   return mounts.find(({ Type, Source, ReadOnly }) => Type !== 'tmpfs' && Source && !ReadOnly);
 }
 
-/** Version 0.6 stored `stop-first` for a service with an implicit volume or a lease, whatever its file said. */
-export function mayHaveOverriddenOrder(spec: ServiceSpec, block: RolloutBlock): boolean {
-  const mounts = spec.TaskTemplate?.ContainerSpec?.Mounts ?? [];
-  const hasImplicitVolume = mounts.some(({ VolumeOptions }) => VolumeOptions?.Labels?.[IMPLICIT_VOLUME_LABEL]);
-  return spec[block]?.Order === 'stop-first' && (isExclusive(spec.Labels) || hasImplicitVolume);
+/** Returns a mount with data that the old and the new task both write to, if an update or a rollback starts the new one first. */
+function overlappedMount(spec: ServiceSpec, block: RolloutBlock): Mount | undefined {
+  if (spec[block]?.Order !== 'start-first' || isJob(spec)) return undefined;
+  // The host paths of a global service have no records, but they are data too.
+  const { Mode: _mode, ...asReplicated } = spec;
+  return [...potentialDataMounts(asReplicated), ...networkVolumeMounts(spec)].find(({ ReadOnly }) => !ReadOnly);
+}
+
+/** Like `overlappedMount`, but only for an overlap that the running service does not have already. */
+export function findNewOverlap(spec: ServiceSpec, live: ServiceSpec | undefined): Mount | undefined {
+  const added = ROLLOUT_BLOCKS.filter((block) => live === undefined || overlappedMount(live, block) === undefined);
+  return added.flatMap((block) => overlappedMount(spec, block) ?? [])[0];
 }
 
 export const STRATEGY_LABEL = 'ruche.update.strategy';

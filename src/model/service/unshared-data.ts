@@ -1,15 +1,8 @@
-import { databaseMountOf } from '../database/database.ts';
 import { httpRoutes } from '../ingress/routes.ts';
 import { hasFixedHostPort } from '../spec/ports.ts';
 import type { ServiceSpec } from '../spec/service-spec.ts';
 import { hasPrimaryProbe } from '../task/probes.ts';
-import {
-  dataMounts,
-  dataNameOf,
-  hasOneReplica,
-  networkVolumeMounts,
-  rebuildsVolumes,
-} from '../volume/local-volumes.ts';
+import { dataMounts, dataNameOf, rebuildsVolumes } from '../volume/local-volumes.ts';
 import { type AffinityRule, affinityRules, affinityTargetNames, requiresSameNode, runsOnAnyNode } from './affinity.ts';
 import { usesHostNetwork } from './policies.ts';
 
@@ -32,15 +25,6 @@ export function spreadsReplicas(spec: ServiceSpec): boolean {
   if (Preferences.length > 0 || MaxReplicas || runsOnAnyNode(spec)) return true;
   const keepsApart = affinityRules(spec).some((rule) => rule.kind === 'apart' && namesItself(spec, rule));
   return keepsApart || hasFixedHostPort(spec) || usesHostNetwork(spec);
-}
-
-/** Says why a spec is refused, if several servers of a recognized database would open one data directory. */
-export function describeSharedDatabase(spec: ServiceSpec): string | undefined {
-  const mount = databaseMountOf(spec);
-  if (mount?.Source === undefined || mount.ReadOnly || mount.Source.includes('{{')) return undefined;
-  if (spec.Mode?.Replicated === undefined || hasOneReplica(spec)) return undefined;
-  if (!staysOnOneNode(spec) && !networkVolumeMounts(spec).includes(mount)) return undefined;
-  return `several database servers would open ${mount.Target} at once, which corrupts the data; run one replica, or give each its own volume with {{.Task.Slot}} in the name; if it is no database, set the label ruche.database to "off"`;
 }
 
 function namesItself(spec: ServiceSpec, rule: AffinityRule): boolean {

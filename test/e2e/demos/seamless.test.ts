@@ -70,7 +70,8 @@ describe("planned changes of the README's application", { ...requiresBtrfs, time
     await cp('examples/notes', join(root, 'notes'), { recursive: true });
     await writeFile(join(root, 'notes/token'), 'first');
     await writeFile(join(root, 'notes/secret.yaml'), OVERRIDE);
-    const order = 'services: {web: {deploy: {update_config: {order: start-first}}}}';
+    const order =
+      'services: {web: {deploy: {update_config: {order: start-first}, labels: {ruche.update.overlap: always}}}}';
     await writeFile(join(root, 'notes/overlap.yaml'), order);
     swarm = await LabSwarm.up(`seamless-${process.pid}`, { managers: 3, workers: 0 }, '--separate-images');
     await ruche('ingress enable');

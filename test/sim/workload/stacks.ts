@@ -16,6 +16,7 @@ import {
   DATABASE_DIRECTORY_LABEL,
   DATABASE_SERVER_LABEL,
   hostInPreview,
+  OVERLAP_LABEL,
   parsePreviewStack,
   previewStackName,
   ROLLOUT_BLOCKS,
@@ -240,6 +241,8 @@ export function requestOf(stack: string, members: readonly StackMember[]): Stack
           ...(hasSnapshots && { 'ruche.volume.snapshots': '1h' }),
           ...(hasStandby && { 'ruche.volume.standby': '5s' }),
           ...(hasStandby && !failsOver && { 'ruche.unreachable.action': 'keep' }),
+          ...(spec.UpdateConfig?.Order === 'start-first' &&
+            TaskTemplate.ContainerSpec?.Mounts && { [OVERLAP_LABEL]: 'always' }),
           ...routeLabels(stack, key, members),
         },
         TaskTemplate: { ...TaskTemplate, ...(isOnWorkers && { Placement: { Constraints: ['node.role==worker'] } }) },

@@ -16,6 +16,7 @@ import { untrackedRollbackDeletions } from './checkout.ts';
 import { findIgnoredHostData, gatherVolumes } from './data.ts';
 import { planDataMoves } from './data-moves.ts';
 import { checkDataRollback } from './data-rollback.ts';
+import { measureScatteredData } from './data-sizes.ts';
 import { checkPlannedLogins, findPlannedPasswords } from './database-logins.ts';
 import { examineDatabases } from './databases.ts';
 import type { FitChecker } from './fit.ts';
@@ -61,13 +62,14 @@ export async function gatherForRequest(
   const { stack } = request.accepted;
   const fingerprint = exchange.queryParams.get('plan');
   const { request: accepted, warnings } = await resolveTags(ports, request.accepted, fingerprint, exchange.signal);
-  const [data, hosts, ignored] = await Promise.all([
+  const [data, hosts, ignored, measured] = await Promise.all([
     gatherVolumes(ports, accepted, exchange),
     readHostsForColocation(ports, accepted, exchange),
     findIgnoredHostData(ports, stack, request.sent, exchange),
+    measureScatteredData(ports, stack, request.sent.Protection ?? {}, exchange.signal),
   ]);
-  const findings = [...warningsAbout(stack, { image: warnings }), ...data.findings, ...ignored];
-  const inputs = { volumes: data.volumes, localNode, hosts, findings };
+  const findings = [...warningsAbout(stack, { image: warnings }), ...data.findings, ...ignored, ...measured.findings];
+  const inputs = { volumes: { ...data.volumes, sizes: measured.sizes }, localNode, hosts, findings };
   return { request: { ...request, accepted }, inputs, adoptVolumes: data.adopt };
 }
 

@@ -2,12 +2,9 @@ import {
   DATABASE_CHECK_LABEL,
   DATABASE_DIRECTORY_LABEL,
   DATABASE_SERVER_LABEL,
-  databaseMountOf,
   databaseOf,
-  describeSharedDatabase,
   hasOneReplica,
   imageReferenceOf,
-  ROLLOUT_BLOCKS,
   type ServiceSpec,
 } from '../../../model/index.ts';
 import { sharesDataWhenScaled, withSharedData } from '../../volumes/records/index.ts';
@@ -38,18 +35,6 @@ export function droppedDatabaseLabels({ live, spec }: ProposedWrite): Violation[
   return [{ code: 'data-at-risk', keep }];
 }
 
-/** Finds an update that makes the old and the new server of a database overlap. */
-export function overlappingServers({ live, spec }: ProposedWrite): Violation[] {
-  if (live === undefined) return [];
-  const mount = databaseMountOf(spec);
-  const isNewOverlap = ROLLOUT_BLOCKS.some(
-    (key) => spec[key]?.Order === 'start-first' && live.Spec[key]?.Order !== 'start-first',
-  );
-  if (!isNewOverlap || !mount?.Source || mount.ReadOnly) return [];
-  const problem = `with the order start-first, two database servers would open ${mount.Target} at once, which corrupts the data; if it is no database, set the label ruche.database to "off"`;
-  return [{ code: 'data-at-risk', problem }];
-}
-
 /** Finds added replicas of a deployed service that would not share its data. */
 export function unsharedReplicas({ view, live, spec }: ProposedWrite): Violation[] {
   if (live === undefined || !addsReplicas(live.Spec, spec)) return [];
@@ -57,12 +42,6 @@ export function unsharedReplicas({ view, live, spec }: ProposedWrite): Violation
   return sharesDataWhenScaled(view, asOneReplica) ? [{ code: 'data-at-risk', keep: withSharedData }] : [];
 }
 
-/** Finds added replicas that would be further servers on the data of a database. */
-export function replicasOfDatabase({ live, spec }: ProposedWrite): Violation[] {
-  const problem = live && addsReplicas(live.Spec, spec) ? describeSharedDatabase(spec) : undefined;
-  return problem === undefined ? [] : [{ code: 'data-at-risk', problem }];
-}
-
-function addsReplicas(before: ServiceSpec, after: ServiceSpec): boolean {
+export function addsReplicas(before: ServiceSpec, after: ServiceSpec): boolean {
   return hasOneReplica(before) && !hasOneReplica(after);
 }

@@ -89,9 +89,9 @@ const SAMPLES: Record<string, Sample> = {
   },
   'database-labels': { key: 'db', change: (spec) => without(spec, 'ruche.database') },
   protection: { key: 'db', change: (spec) => without(spec, 'ruche.backup.schedule') },
-  'database-overlap': { key: 'db', change: (spec) => ({ ...spec, UpdateConfig: { Order: 'start-first' } }) },
+  overlap: { key: 'files', change: (spec) => ({ ...spec, UpdateConfig: { Order: 'start-first' } }) },
   'shared-replicas': { key: 'files', change: twoReplicas },
-  'database-replicas': { key: 'db', change: (spec) => withSharedData(twoReplicas(spec)) },
+  'second-servers': { key: 'db', change: (spec) => withSharedData(twoReplicas(spec)) },
   'declared-locations': { key: 'idle', change: (spec) => without(spec, 'ruche.volume.nodes') },
   guards: { key: 'web', change: (spec) => without(spec, 'ruche.http.allow') },
   'stripped-paths': {

@@ -1,7 +1,7 @@
 /** The table of what each rule does for each origin. See docs/design/admission.md. */
 
 import { changeDuringUpgrade } from './data-upgrade.ts';
-import { droppedDatabaseLabels, overlappingServers, replicasOfDatabase, unsharedReplicas } from './databases.ts';
+import { droppedDatabaseLabels, unsharedReplicas } from './databases.ts';
 import { droppedGuards, strippedGuards } from './guards.ts';
 import { droppedImplicitVolumes, droppedLocations } from './mounts.ts';
 import { type Exemption, exempt, type Origin } from './origin.ts';
@@ -9,6 +9,7 @@ import { openedPorts, portsBypassingRoutes, portsOfUnknownImage } from './ports.
 import { droppedProtection } from './protection.ts';
 import { replacedData } from './replaced-data.ts';
 import type { Check } from './rule.ts';
+import { secondServers, unacceptedOverlap } from './second-servers.ts';
 import { returningSecrets, undoneRotations } from './secrets.ts';
 import { droppedValues } from './variables.ts';
 
@@ -94,9 +95,17 @@ export const RULES: readonly Rule[] = [
   { name: 'mounted-data', check: replacedData, on: { ...possession, preview: disposable, docker: 'refuse' } },
   { name: 'database-labels', check: droppedDatabaseLabels, on: withoutPlan('keep') },
   { name: 'protection', check: droppedProtection, on: { ...possession, preview: disposable, swarm: 'keep' } },
-  { name: 'database-overlap', check: overlappingServers, on: withoutPlan('refuse') },
+  {
+    name: 'overlap',
+    check: unacceptedOverlap,
+    on: { ...withoutPlan('refuse'), deploy: 'refuse', preview: disposable, swarm: asInSwarm },
+  },
   { name: 'shared-replicas', check: unsharedReplicas, on: withoutPlan('keep') },
-  { name: 'database-replicas', check: replicasOfDatabase, on: withoutPlan('refuse') },
+  {
+    name: 'second-servers',
+    check: secondServers,
+    on: { ...withoutPlan('refuse'), deploy: 'refuse', preview: 'refuse' },
+  },
   { name: 'declared-locations', check: droppedLocations, on: withoutPlan('keep') },
   { name: 'guards', check: droppedGuards, on: possession },
   { name: 'stripped-paths', check: strippedGuards, on: { ...possession, docker: 'refuse' } },

@@ -8,17 +8,20 @@ import {
   acceptServiceSpec,
   type ContainerSpec,
   enabledLabels,
+  findContestedDirectory,
+  findDataServer,
   type NodeId,
   newId,
   PRIVATE_FILES_LABEL,
   PROJECT_DIRECTORIES_LABEL,
   RUN_LEASE_MS,
   type Run,
+  recordedImageOf,
+  recordedServerOf,
   type Service,
   type ServiceSpec,
   STACK_LABEL,
   stackId,
-  startsDatabaseOf,
   taskNetworks,
   WRITABLE_FILES_LABEL,
 } from '../../../model/index.ts';
@@ -69,8 +72,7 @@ export function runCreation(view: View, origin: Service, request: RunRequest, co
   const { command, entrypoint } = request;
   if (command.length === 0 && entrypoint === undefined)
     checkDataIsShareable(view, origin, 'its own command would run twice on the same volume; name a command');
-  // The entrypoints of the official images run their arguments, and pass options to the server.
-  if (startsDatabaseOf(origin.Spec, [entrypoint ?? 'docker-entrypoint.sh', ...command]))
+  if (startsSecondServer(origin.Spec, request))
     checkDataIsShareable(view, origin, 'a second database server would corrupt its data; scale it to zero first');
   const { slot, nodeId } = chooseReplica(view, origin, request);
 
@@ -95,6 +97,15 @@ export function runCreation(view: View, origin: Service, request: RunRequest, co
   const isSameOrigin = { kind: 'version', table: 'service', id: origin.ID, index: origin.Version.Index } as const;
   const preconditions = [isSameOrigin, ...write.transaction.preconditions];
   return { ...write, transaction: { preconditions, changes: [{ ...put, object }] } };
+}
+
+/** The node would keep such a run waiting for as long as the replica runs. */
+function startsSecondServer(origin: ServiceSpec, request: RunRequest): boolean {
+  const replica = recordedServerOf(origin);
+  const ContainerSpec = runContainer(origin.TaskTemplate?.ContainerSpec ?? {}, request);
+  const server = findDataServer({ TaskTemplate: { ContainerSpec } }, recordedImageOf(origin));
+  if (replica === undefined || server === undefined) return false;
+  return findContestedDirectory({ ...server, mounts: replica.mounts }, replica, 'other') !== undefined;
 }
 
 function runSpec(origin: ServiceSpec, Name: string, request: RunRequest, nodeId: NodeId | undefined): ServiceSpec {

@@ -96,6 +96,8 @@ export interface VolumeInputs {
   /** The anonymous volumes that exist. The caller must have their nodes name them before it commits the plan. */
   readonly anonymous: readonly AnonymousData[];
   readonly inventory: VolumeInventory;
+  /** The bytes in the stack's volumes by record ID. They are measured only if the deployment may bring its data together. */
+  readonly sizes?: ReadonlyMap<string, number> | undefined;
 }
 
 export interface PlanInputs extends WriteContext {

@@ -50,13 +50,13 @@ export const PLAN_STEPS: readonly PlanStep[] = [
   { name: 'schedule-dumps', run: (proposed, _request, { volumes }) => withDumpSchedules(proposed, volumes?.images) },
   { name: 'resolve-names', run: resolveObjects },
   { name: 'adopt-existing-volumes', run: adoptExistingVolumes },
-  { name: 'plan-data-moves', run: (proposed, { sent }) => withDataMoves(proposed, sent.Protection) },
+  {
+    name: 'plan-data-moves',
+    run: (proposed, { sent }, { volumes }) => withDataMoves(proposed, sent.Protection, volumes?.sizes),
+  },
   { name: 'colocate-services', run: colocateServices },
   { name: 'assign-standbys', run: withStandbyGroups },
-  {
-    name: 'apply-written-orders',
-    run: (proposed, request, { volumes }) => withWrittenOrders(proposed, request, volumes?.images),
-  },
+  { name: 'apply-written-orders', run: withWrittenOrders },
   { name: 'recommend-standbys', run: withStandbyAdvice },
   { name: 'start-as-compose', run: withComposeStartup },
   { name: 'limit-default-overlap', run: withDefaultOverlap },

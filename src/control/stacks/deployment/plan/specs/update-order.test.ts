@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { stackOf } from '../../../../../../test/support/compose-model.ts';
+import { ComposeWorld } from '../../../../../../test/support/control/compose-world.ts';
 import { FailoverWorld } from '../../../../../../test/support/control/failover-world.ts';
 import { StackWorld } from '../../../../../../test/support/control/stack-world.ts';
 import { stackRequestOf } from '../../../../../compose/index.ts';
@@ -12,15 +13,8 @@ import {
   updatePolicy,
 } from '../../../../../model/index.ts';
 import { hasLease } from '../../../../replicas/tasks/index.ts';
-import { runToCompletion } from '../../../../runtime/steps.ts';
-import { requestedRevision } from '../proposed-revision.ts';
-import { acceptStackRequest } from '../request/accept-request.ts';
-import { resolveNames } from '../request/resolve-names.ts';
-import type { ImagePaths } from '../volumes/implicit-volumes.ts';
-import { withWrittenOrders } from './update-order.ts';
 
 const startFirst = { update_config: { order: 'start-first' } };
-const plainImage: ImagePaths = { volumes: [], withChangedFiles: [] };
 
 const withImage = (Image: string) => (spec: ServiceSpec) => ({
   ...spec,
@@ -142,24 +136,11 @@ describe('start-first with data', () => {
     return world;
   }
 
-  function findingsOf(world: StackWorld, app: object, image: ImagePaths | undefined) {
-    const [Services, rest] = requestOf(app);
-    const sent = { Services, ...rest };
-    const accepted = runToCompletion(acceptStackRequest('shop', sent));
-    const context = { now: world.clock.now(), random: world.random, permissions: undefined, visible: () => world.view };
-    const images = new Map(image && [['shop_app', image]]);
-    const request = { kind: 'deploy', sent, accepted } as const;
-    const { findings } = withWrittenOrders(
-      resolveNames(requestedRevision(world.view, accepted.stack, accepted.services), accepted, context),
-      request,
-      images,
-    );
-    return findings.map(({ severity, message }) => `${severity}: ${message}`);
-  }
+  const accepted = { [OVERLAP_LABEL]: 'always' };
 
   test('both tasks run on one node and have a lease, and a drain stops first', () => {
     const world = cluster();
-    world.deploy(...requestOf(withData('app:1', startFirst)));
+    world.deploy(...requestOf(withData('app:1', startFirst, accepted)));
     const { ID, Spec } = world.named('app');
     expect([isExclusive(Spec.Labels), updatePolicy(Spec).order, drainPolicy(Spec).order]).toEqual([
       true,
@@ -174,7 +155,7 @@ describe('start-first with data', () => {
 
   test('a release that crashes leaves the old task running', () => {
     const world = cluster();
-    world.deploy(...requestOf(withData('app:1', startFirst)));
+    world.deploy(...requestOf(withData('app:1', startFirst, accepted)));
     const [old] = world.taskIds('app');
     world.agents.setBehavior('app:2', { exitsAfterMs: 0, exitCode: 1 });
     world.updateService(world.named('app').ID, withImage('app:2'));
@@ -198,34 +179,33 @@ describe('start-first with data', () => {
     ]);
   });
 
-  test('the default is stop-first, and the key ends that without a confirmation', () => {
+  test.each([{}, { 'ruche.volume.standby': 'off' }])(
+    'the default is stop-first, and the key needs the label: %j',
+    (labels) => {
+      const world = cluster();
+      world.deploy(...requestOf(withData('app:1', {}, labels)));
+      expect(mostTasksDuring(world, () => world.updateService(world.named('app').ID, withImage('app:2')))).toBe(1);
+      const release = () => world.deploy(...requestOf(withData('app:3', startFirst, labels)));
+      expect(release).toThrow(/two tasks would write to \/data at once.*ruche.update.overlap: always/);
+    },
+  );
+
+  test('a service that already starts first needs no label, even when it gets a standby', () => {
     const world = cluster();
-    world.deploy(...requestOf(withData('app:1')));
-    expect(mostTasksDuring(world, () => world.updateService(world.named('app').ID, withImage('app:2')))).toBe(1);
-    expect(findingsOf(world, withData('app:3', startFirst), plainImage)).toEqual([]);
+    const plain = { 'ruche.volume.standby': 'off' };
+    world.deploy(...requestOf(withData('app:1', startFirst, { ...plain, ...accepted })));
+    expect(world.deploy(...requestOf(withData('app:1', startFirst, plain))).State).toBe('succeeded');
+    expect(() => world.start(...requestOf(withData('app:2', startFirst)))).not.toThrow();
   });
 
-  test('an order that version 0.6 has overridden needs a confirmation', () => {
-    const world = cluster();
-    const { notes } = world.start(...oldRequestOf(withData('app:1', startFirst)));
+  test('a client that does not say which orders are defaults is told that the service stops first', () => {
+    const { notes } = cluster().start(...oldRequestOf(withData('app:1', startFirst)));
     expect(notes.map(({ message }) => message).join()).toContain('although the order is start-first');
-    world.finish();
-    expect(findingsOf(world, withData('app:3', startFirst), plainImage)).toEqual([
-      expect.stringMatching(/^refusal: .*has always stopped first.*ruche.update.overlap: always/),
-    ]);
-    expect(findingsOf(world, withData('app:3', startFirst, { [OVERLAP_LABEL]: 'always' }), plainImage)).toEqual([]);
   });
 
-  test.each(['update_config', 'rollback_config'])('%s is refused for a database, even with a confirmation', (key) => {
-    const app = withData('db:1', { [key]: { order: 'start-first' } }, { [OVERLAP_LABEL]: 'always' });
-    expect(findingsOf(cluster(), app, { ...plainImage, database: 'PostgreSQL' })).toEqual([
-      expect.stringMatching(/^refusal: .*two PostgreSQL servers would open \/data/),
-    ]);
-  });
-
-  test('an image that cannot be read needs a confirmation', () => {
-    expect(findingsOf(cluster(), withData('db:1', startFirst), undefined)).toEqual([
-      expect.stringMatching(/^refusal: .*may be that of a database/),
-    ]);
+  test.each(['update_config', 'rollback_config'])('%s is refused for a database, even with the label', (key) => {
+    const world = new ComposeWorld({ db: { database: 'PostgreSQL', dataDirectory: '/data' } });
+    const db = { volumes: ['data:/data'], deploy: { [key]: { order: 'start-first' }, labels: accepted } };
+    expect(() => world.up({ db })).toThrow('two PostgreSQL servers would open /data');
   });
 });

@@ -1,13 +1,11 @@
 /** Decides whether the old and the new task of a service may run at once. See docs/reference/updates.md. */
 import {
-  allowsOverlap,
   autoscalePolicy,
-  type DatabaseName,
   desiredReplicas,
+  findNewOverlap,
   hasNoEntryPoint,
   isExclusive,
   isJob,
-  mayHaveOverriddenOrder,
   mayReplaceTogether,
   OVERLAP_LABEL,
   ROLLOUT_BLOCKS,
@@ -15,24 +13,18 @@ import {
   type ServiceSpec,
   STRATEGY_LABEL,
   serviceModeKind,
-  sharedWritableMount,
 } from '../../../../../model/index.ts';
-import { type Finding, finding, refusal } from '../../../../runtime/write-context.ts';
+import { type Finding, finding } from '../../../../runtime/write-context.ts';
 import { matches } from '../../revisions/compare.ts';
 import { nameOfSpec, servicesOfStack } from '../../revisions/lookup.ts';
 import type { DeployRequest } from '../inputs.ts';
 import { type ProposedRevision, withFindings } from '../proposed-revision.ts';
-import type { ImagePaths } from '../volumes/implicit-volumes.ts';
 
 /**
  * Gives each service the orders that its file asks for. The steps that add an implicit volume or a lease have made them
  * `stop-first`, which stays for an order that is only a default.
  */
-export function withWrittenOrders(
-  proposed: ProposedRevision,
-  { sent, accepted }: DeployRequest,
-  images: ReadonlyMap<string, ImagePaths> | undefined,
-): ProposedRevision {
+export function withWrittenOrders(proposed: ProposedRevision, { sent, accepted }: DeployRequest): ProposedRevision {
   const { view, stack, content } = proposed;
   const liveServices = servicesOfStack(view, stack);
   const requests = new Map(sent.Services?.map((service) => [nameOfSpec(service.Spec ?? {}), service]));
@@ -53,8 +45,7 @@ export function withWrittenOrders(
       if (written.some((key) => service.Spec[key]?.Order !== 'start-first')) findings.push(overrideNote(name));
       return service;
     }
-    findings.push(...overlapRefusals(service.Spec, written, liveServices.get(name)?.Spec, images));
-    return { ...service, Spec: withOverlap(service.Spec, written) };
+    return { ...service, Spec: withOverlap(service.Spec, written, liveServices.get(name)?.Spec) };
   });
   return withFindings({ ...proposed, content: { ...content, Services } }, findings);
 }
@@ -98,40 +89,15 @@ export function withDefaultStrategy(proposed: ProposedRevision, { sent }: Deploy
   return { ...proposed, content: { ...content, Services } };
 }
 
-function withOverlap(spec: ServiceSpec, written: readonly RolloutBlock[]): ServiceSpec {
+function withOverlap(spec: ServiceSpec, written: readonly RolloutBlock[], live: ServiceSpec | undefined): ServiceSpec {
   let result = spec;
   for (const key of written) result = { ...result, [key]: { ...result[key], Order: 'start-first' } };
-  return isExclusive(spec.Labels) ? { ...result, Labels: { ...spec.Labels, [OVERLAP_LABEL]: 'always' } } : result;
+  // A service with a lease needs the label for any overlap. For a new one with data, only its user may set it.
+  const needsLabel = isExclusive(spec.Labels) && findNewOverlap(result, live) === undefined;
+  return needsLabel ? { ...result, Labels: { ...spec.Labels, [OVERLAP_LABEL]: 'always' } } : result;
 }
 
 function overrideNote(name: string): Finding {
   const message = `${name}: the old task stops first although the order is start-first, because the service has data or a standby; that order needs version 0.7 on the client`;
   return finding('note', 'setting', name, message);
-}
-
-function overlapRefusals(
-  spec: ServiceSpec,
-  written: readonly RolloutBlock[],
-  live: ServiceSpec | undefined,
-  images: ReadonlyMap<string, ImagePaths> | undefined,
-): Finding[] {
-  const shared = sharedWritableMount(spec);
-  if (shared === undefined) return [];
-  const name = nameOfSpec(spec);
-  const database = images?.get(name)?.database;
-  if (database !== undefined) return [databaseRefusal(name, database, shared.Target ?? '')];
-  if (allowsOverlap(spec)) return [];
-
-  const wasOverridden = written.some((key) => mayHaveOverriddenOrder(live ?? {}, key));
-  const isUnread = images !== undefined && !images.has(name);
-  const isNewOverlap = written.some((key) => live?.[key]?.Order !== 'start-first');
-  if (!wasOverridden && !(isUnread && isNewOverlap)) return [];
-  const cause = wasOverridden ? 'its old task has always stopped first' : 'its image may be that of a database';
-  const reason = `with "order: start-first", two tasks would write to ${shared.Target} at once, and ${cause}`;
-  return [refusal('data-at-risk', name, reason, `deploy: {labels: {${OVERLAP_LABEL}: always}}`)];
-}
-
-function databaseRefusal(name: string, database: DatabaseName, path: string): Finding {
-  const message = `${name}: with "order: start-first", two ${database} servers would open ${path} at once, which corrupts the data. Set "order: stop-first" for this service. If it is no database, add: deploy: {labels: {ruche.database: "off"}}`;
-  return finding('refusal', 'data-at-risk', name, message);
 }

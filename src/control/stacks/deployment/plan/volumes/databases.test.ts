@@ -66,5 +66,5 @@ test.each(['UpdateConfig', 'RollbackConfig'])('the docker CLI cannot make a data
   const world = new ComposeWorld({ db: POSTGRES });
   world.up({ db: { volumes: [`data:${dataDirectory}`] } });
   const update = () => world.updateByHand('db', (spec) => ({ ...spec, [key]: { Order: 'start-first' } }));
-  expect(update).toThrow('two database servers would open');
+  expect(update).toThrow('two PostgreSQL servers would open');
 });

@@ -9,7 +9,6 @@ import {
   DUMP_LABEL,
   databaseOf,
   describeVolumes,
-  findSharedDirectories,
   formatServer,
   hasDump,
   imageReferenceOf,
@@ -46,18 +45,7 @@ export function withDatabaseDirectories(proposed: ProposedRevision, images: Imag
     return { ...service, Spec: { ...Spec, Labels: { ...Spec.Labels, ...labels } } };
   });
   const refusals = Services.flatMap(({ Spec }) => refuseScratchData(Spec, images?.get(nameOfSpec(Spec))));
-  const shared = refuseSharedDirectories(Services.map(({ Spec }) => Spec));
-  return withFindings({ ...proposed, content: { ...content, Services } }, [...refusals, ...shared]);
-}
-
-/** Refuses two services whose servers would open one directory, as after copying a service without renaming its volume. */
-function refuseSharedDirectories(specs: readonly ServiceSpec[]): Finding[] {
-  return findSharedDirectories(specs).map(({ spec, first }) => {
-    const name = nameOfSpec(spec);
-    const reason = `its database server would open the same directory as that of ${nameOfSpec(first)}, which corrupts the data; give each its own volume`;
-    const optOut = 'if it is no database, set the label ruche.database to "off"';
-    return finding('refusal', 'data-at-risk', name, `${name}: ${reason}; ${optOut}`);
-  });
+  return withFindings({ ...proposed, content: { ...content, Services } }, refusals);
 }
 
 type Labels = Readonly<Record<string, string>>;

@@ -30,13 +30,19 @@ function requestOf(services: object, protection?: object) {
   return stackRequestOf(stackOf({ files: { 'compose.yaml': file } }));
 }
 
-function plan(services: object, protection?: object, fields: StackRequest = {}) {
+const noFacts = { images: new Map(), anonymous: [], inventory: { volumes: [], unreachable: [] } };
+
+function plan(services: object, protection?: object, fields: StackRequest = {}, sizes?: Map<string, number>) {
   const sent = { ...requestOf(services, protection), ...fields };
   const accepted = runToCompletion(acceptStackRequest('shop', sent));
   const { proposed, findings } = planDeployment(
     world.view,
     { kind: 'deploy', accepted, sent },
-    { ...world.context, caller: unrestrictedCaller('alice'), volumes: world.volumeInputs },
+    {
+      ...world.context,
+      caller: unrestrictedCaller('alice'),
+      volumes: sizes ? { ...noFacts, sizes } : world.volumeInputs,
+    },
   );
   const specs = proposed.content.Services.map(({ Spec }) => Spec);
   const byKey = (describe: (labels: Readonly<Record<string, string>>) => string | undefined) =>
@@ -285,6 +291,10 @@ test('data on two nodes moves first, and the plan protects it as one group', () 
   expect(labels.db).toBe('10s 48h @daily');
   expect([groups.db, warnings]).toEqual(['app,cache,db', []]);
   expect(questions).toContainEqual(expect.stringContaining('shop_db first moves from host1 to host2'));
+
+  const [largest = expect.unreachable()] = world.view.find('volumeRecord', 'service', world.named('db').ID);
+  const toLargest = plan({ app, cache, db }, ALL, {}, new Map([[largest.ID, 2 ** 30]])).moves;
+  expect(toLargest).toMatchObject([{ To: 'host1' }, { To: 'host1' }]);
 });
 
 test('recorded data does not follow the volumes that a worker has reported, in this release or in a later one', () => {

@@ -105,10 +105,14 @@ export function protectionNeeds(proposed: ProposedRevision, protection: StackPro
  * Lists the moves that bring the protected data together. They are the first steps of the deployment, so the rest of the
  * plan sees the data where it will be after them.
  */
-export function withDataMoves(proposed: ProposedRevision, protection: StackProtection | undefined): ProposedRevision {
+export function withDataMoves(
+  proposed: ProposedRevision,
+  protection: StackProtection | undefined,
+  sizes: Sizes = new Map(),
+): ProposedRevision {
   if (protection === undefined) return proposed;
   const [need] = protectionNeeds(proposed, protection);
-  const moves = need === undefined ? [] : planMoves(proposed, need.specs);
+  const moves = need === undefined ? [] : planMoves(proposed, need.specs, sizes);
   if (moves.length === 0) return { ...proposed, dataMoves: [] };
   const view = new StagedView(proposed.view);
   for (const { records, target } of moves)
@@ -123,13 +127,18 @@ export function withDataMoves(proposed: ProposedRevision, protection: StackProte
   );
 }
 
+type Sizes = ReadonlyMap<string, number>;
+
+/** Less data than this moves within seconds, so its size does not matter. */
+const SMALL_DATA_BYTES = 16 * 2 ** 20;
+
 interface PlannedMove {
   readonly move: DataMove;
   readonly records: readonly VolumeRecord[];
   readonly target: Pick<VolumeRecord, 'NodeID' | 'Hostname'>;
 }
 
-function planMoves(proposed: ProposedRevision, members: readonly ServiceSpec[]): PlannedMove[] {
+function planMoves(proposed: ProposedRevision, members: readonly ServiceSpec[], sizes: Sizes): PlannedMove[] {
   const groups = new GroupBuilder(proposed.view, proposed.stack, specsOf(proposed), members);
   const unblocked = members.filter((spec) => groups.obstacleOf(spec) === undefined);
   // Services with different constraints would not form one group after the move either.
@@ -138,9 +147,17 @@ function planMoves(proposed: ProposedRevision, members: readonly ServiceSpec[]):
     const [host] = groups.dataHostsOf(group);
     return host === undefined ? [] : { group, host };
   });
-  // The data stays where a label has asked for it, or where it already has a standby. Otherwise, few services should stop.
+  // The data stays where a label has asked for it, or where it already has a standby. Otherwise, little data should move,
+  // and few services should stop.
   const countOn = (host: string, isCounted: (spec: ServiceSpec) => boolean) =>
     placed.flatMap((each) => (each.host === host ? each.group : [])).filter(isCounted).length;
+  const recordsOf = (group: readonly ServiceSpec[]) => [...new Set(group.flatMap((spec) => groups.recordsOf(spec)))];
+  // The measure is coarse, so that the plan stays the same while the data grows a little.
+  const magnitudeOn = (host: string) => {
+    const records = recordsOf(placed.flatMap((each) => (each.host === host ? each.group : [])));
+    const bytes = records.reduce((sum, { ID }) => sum + (sizes.get(ID) ?? 0), 0);
+    return Math.floor(2 * Math.log2(Math.max(bytes, SMALL_DATA_BYTES)));
+  };
   const claimingHosts = findClaimingHosts(
     proposed.view,
     movable.flatMap((spec) => groups.recordsOf(spec)),
@@ -149,13 +166,13 @@ function planMoves(proposed: ProposedRevision, members: readonly ServiceSpec[]):
     (host: string) => countOn(host, (spec) => pinnedHostname(spec) !== undefined),
     (host: string) => Number(!claimingHosts.has(host)),
     (host: string) => countOn(host, (spec) => hasStandby(groups.liveSpec(spec) ?? {})),
+    magnitudeOn,
     (host: string) => countOn(host, () => true),
   ];
   const compareHosts = (a: string, b: string) =>
     criteria.map((rank) => rank(b) - rank(a)).find((order) => order !== 0) ?? compareText(a, b);
   const [To] = placed.map(({ host }) => host).sort(compareHosts);
 
-  const recordsOf = (group: readonly ServiceSpec[]) => [...new Set(group.flatMap((spec) => groups.recordsOf(spec)))];
   const [resident] = placed.flatMap(({ group, host }) => (host === To ? recordsOf(group) : []));
 
   return placed.flatMap(({ group, host: From }) => {

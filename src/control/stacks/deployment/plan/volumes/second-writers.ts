@@ -6,6 +6,7 @@ import {
   databaseMountOf,
   dataNameOf,
   describeVolumes,
+  findSharedDirectory,
   imageReferenceOf,
   labelValue,
   type Mount,
@@ -75,8 +76,8 @@ function contestedData(view: View, stack: string, change: ServiceChange, spec: S
   return records.flatMap((record) => {
     const users = servicesOfRecord(view, record).map(({ Spec }) => Spec);
     const outsiders = users.filter((other) => stackOfSpec(other) !== stack);
-    const hasTwoServers =
-      hasDatabaseIn(spec, record.Name) && outsiders.some((other) => hasDatabaseIn(other, record.Name));
+    const hasDatabase = dataNameOf(databaseMountOf(spec) ?? {}) === record.Name;
+    const hasTwoServers = hasDatabase && outsiders.some((other) => findSharedDirectory(spec, other, 'other'));
     if (!hasTwoServers && !outsiders.some((other) => isCounterpart(spec, other))) return [];
 
     const mounts = mountsOf(spec).filter((mount) => dataNameOf(mount) === record.Name && !mount.ReadOnly);
@@ -97,11 +98,6 @@ function isCounterpart(spec: ServiceSpec, other: ServiceSpec): boolean {
 function nameInFile(spec: ServiceSpec): string {
   const [name, stack] = [nameOfSpec(spec), stackOfSpec(spec)];
   return name.startsWith(`${stack}_`) ? name.slice(`${stack}_`.length) : name;
-}
-
-function hasDatabaseIn(spec: ServiceSpec, dataName: string): boolean {
-  const mount = databaseMountOf(spec);
-  return mount !== undefined && dataNameOf(mount) === dataName;
 }
 
 function sharedPaths(spec: ServiceSpec): string[] {

@@ -1,6 +1,5 @@
 /** Keeps the replicas of a service on the node that has their data, so that each of them sees all of it. */
 import {
-  describeSharedDatabase,
   describeVolumes,
   hasOneReplica,
   type Service,
@@ -30,8 +29,6 @@ export function withSharedReplicas(proposed: ProposedRevision, found: readonly F
     const isShared =
       data.length > 0 && canShareData(view, service.Spec) && !hasUnrecordedCopies(view, live, data, found);
     const Spec = isShared ? withSharedData(service.Spec) : service.Spec;
-    const corruption = describeSharedDatabase(Spec);
-    if (corruption !== undefined) findings.push(finding('refusal', 'data-at-risk', name, `${name}: ${corruption}`));
     if (data.length > 0) {
       const outcome = isShared ? describeSharing(name, data) : describeOwnCopies(Spec, data);
       const gainsWriters = live !== undefined && hasOneReplica(live.Spec) && writesTo(live, data);
