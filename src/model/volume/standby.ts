@@ -63,7 +63,7 @@ export interface AncestryProof {
   readonly isComplete: boolean;
   /** The IDs of the records that another node has taken over, in a failover or a move that the store has forgotten. */
   readonly supersededIds?: readonly string[];
-  /** The IDs of the records whose standby has a complete copy, but has not responded. */
+  /** The IDs of the records whose standby has a complete copy, and that could be compared neither with it nor with their `KnownCopy`. */
   readonly unprovenIds?: readonly string[];
 }
 
@@ -78,6 +78,18 @@ export interface StandbyEntry {
   readonly sequence: number;
   /** A store time. The snapshot has every write from before it. */
   readonly confirmedAt: Instant;
+}
+
+/**
+ * A state that a volume has reached, according to a recent sync. The standby can be slightly ahead of it. A disk that lacks
+ * this state has gone back in time, and the managers can show that while the standby is down.
+ */
+export interface KnownCopy {
+  readonly Entry: StandbyEntry;
+  /** The cluster's epoch at that sync. A later one means that the store may have forgotten newer copies. */
+  readonly Epoch: number;
+  /** The store time at which it was stored. */
+  readonly At: Instant;
 }
 
 /** A standby's snapshot that has differed from the primary's. Nobody knows which of the two is damaged. */
@@ -116,6 +128,7 @@ export type StandbyResponses = ReadonlyMap<NodeId, StandbyResponse>;
 export interface StandbyCopy {
   readonly snapshotIds: readonly string[];
   readonly generations: readonly number[];
+  readonly entries: readonly StandbyEntry[];
   /** A store time. The copy has every write from before it. */
   readonly confirmedAt: Instant;
   /** One sync has brought all the snapshots, so they show one instant. */
@@ -129,6 +142,7 @@ export function findCopy({ entries }: StandbyInventory, recordIds: readonly stri
   return {
     snapshotIds: found.map(({ snapshotId }) => snapshotId),
     generations: found.map(({ generation }) => generation),
+    entries: found,
     confirmedAt: Math.min(...found.map(({ confirmedAt }) => confirmedAt)),
     isAtomic: new Set(found.map(({ sequence }) => sequence)).size === 1,
   };

@@ -10,6 +10,7 @@ import { describeVolumes } from '../wording/index.ts';
 import type { Branch } from './branches.ts';
 import { formerPrimariesOf, holdersOf, type RecordPlaces, standbysOf, unmarkedNodesOf } from './copies.ts';
 import { formatReplicaHostnames, type ReplicaHostname } from './replica-hostname.ts';
+import type { KnownCopy } from './standby.ts';
 
 /**
  * What a node must have before a task may use the volume.
@@ -110,6 +111,8 @@ export interface VolumeRecord extends Meta, RecordPlaces {
   /** The newest snapshot of this data, whichever service has saved it. `Location` is its repository, and `At` is a store time. */
   readonly LastBackup?: { readonly Location: string; readonly Kind: 'files' | 'dump'; readonly At: Instant };
   readonly LastDump?: LastDump;
+  /** Read it through `knownCopyOf`. */
+  readonly KnownCopy?: KnownCopy;
   /** The data is in the node's pool, according to the last operation or check. */
   readonly IsPooled?: true | undefined;
   /** Its node has reported that the volume is network storage, although the services only name it. */
@@ -162,6 +165,13 @@ export interface VolumeCheck {
   readonly isShared?: true;
   /** The node cannot read the volume's mark, so it knows nothing about the data. It starts no task with that volume. */
   readonly isUnreadable?: true;
+}
+
+/** Returns what the managers know of the copy on a record's standby, unless that is about other data or from another epoch. */
+export function knownCopyOf({ ID, Generation, KnownCopy }: VolumeRecord, epoch: number): KnownCopy | undefined {
+  if (KnownCopy?.Epoch !== epoch) return undefined;
+  const { recordId, generation } = KnownCopy.Entry;
+  return recordId === ID && generation === Generation ? KnownCopy : undefined;
 }
 
 /** Returns the generation for the next data of a record. */

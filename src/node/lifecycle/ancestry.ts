@@ -36,8 +36,8 @@ export interface AncestryProofOptions {
  * make new tasks wait, but a task can be assigned before that. The proof keeps that task from starting. It marks nothing,
  * because the user may still choose this node's data.
  *
- * While the standby of a volume is silent, its first task waits. A new generation does not, because a failover, a restore
- * or a user has just chosen that data.
+ * The first task of a volume waits until its standby, or what the managers know of that copy, shows that the disk is current.
+ * A new generation does not wait, because a failover, a restore or a user has just chosen that data.
  */
 export function withAncestryProof(check: CheckVolume, options: AncestryProofOptions): CheckVolume {
   const { clock, log, epoch, requestProof, volumesInUseAtStart } = options;

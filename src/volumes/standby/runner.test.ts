@@ -9,6 +9,7 @@ import type { View } from '../../store/index.ts';
 import { volumeDataError } from '../errors.ts';
 import { type VolumeMark, VolumeMarks } from '../host/marks.ts';
 import type { LocalSnapshot } from '../pool/retention.ts';
+import type { ProofRequest } from '../transport/operations.ts';
 import { nextAncestry } from './ancestry.ts';
 import { type LedgerState, StandbyLedger } from './ledger.ts';
 import { StandbyRunner, type StandbyTransport } from './runner.ts';
@@ -179,7 +180,7 @@ test('starts no sync while that of a move is running, which would have to begin 
   await setImmediate();
   expect(streams).toEqual([]);
   mayFinish.resolve();
-  expect(await periodic).toEqual(await ofMove);
+  expect((await periodic).snapshotIds).toEqual((await ofMove).snapshotIds);
 });
 
 test('confirms the time from before the snapshots, however long the sync takes', async () => {
@@ -429,7 +430,11 @@ describe('the proof before a start', () => {
       Generation: 2,
       Copies: [{ NodeID: 'b', ...copy }],
     };
-    const view = { find: () => [record], get: (_table: string, id: string) => nodeIds.find((each) => each === id) };
+    const view = {
+      find: () => [record],
+      get: (_table: string, id: string) =>
+        nodeIds.includes(id) ? { Status: { State: 'ready' }, Internal: {} } : undefined,
+    };
     const check = async () => (generation === undefined ? Promise.reject(new Error('silent')) : [{ generation }]);
     const manager = () => ({ view: () => view as unknown as View, storeNow: () => 0 });
     const transport = { check, describeStandby: check } as unknown as StandbyTransport;
@@ -458,5 +463,67 @@ describe('the proof before a start', () => {
     const copy = { State: 'retired', Generation: 1, Until };
     expect(await proveWith(copy, undefined)).toEqual({ isComplete: false, supersededIds: [], unprovenIds: [] });
     expect(await proveWith(copy, undefined, ['a'])).toEqual({ isComplete: true, supersededIds: [], unprovenIds: [] });
+  });
+});
+
+describe('the proof while the standby is down', () => {
+  /** The standby has the state `today`, and the managers know that. The primary has an image from before it. */
+  async function lose({ managers = ['a', 'b', 'c'], DownSince = 5_000, Epoch = 1 } = {}) {
+    const { a, sync, write } = start();
+    await sync();
+    const restoreImage = a.saveImage();
+    write(a, 'today');
+    const { entries } = await sync();
+    a.timeline = 'reboot';
+    const records = entries.map((Entry) => ({
+      ID: Entry.recordId,
+      Name: Entry.recordId,
+      NodeID: 'a',
+      Generation: 1,
+      Copies: [{ NodeID: 'b', State: 'synced', Generation: 1 }],
+      KnownCopy: { Entry, Epoch: 1, At: 0 },
+    }));
+    const view = {
+      cluster: () => ({ Internal: { Epoch } }),
+      find: (table: string) => (table === 'node' ? managers.map((ID) => ({ ID })) : records),
+      get: () => ({ Status: { State: 'down' }, Internal: { DownSince } }),
+    } as unknown as View;
+    const transport = {
+      check: async () => NAMES.map((name) => (a.marks.get(name)?.DivergedFrom ? { problem: 'diverged' } : {})),
+      proveAncestry: (_id: string, request: ProofRequest) => a.ledger.prove(request, never),
+    } as unknown as StandbyTransport;
+    // The manager starts at the store time 1,000.
+    const clock = new ManualClock();
+    const manager = () => ({ view: () => view, storeNow: () => 11_000 });
+    const runner = new StandbyRunner({ clock, manager, transport });
+    clock.advance(10_000);
+    const prove = async () => {
+      const { unprovenIds } = await runner.proveAncestry('a' as NodeId, never);
+      if (unprovenIds?.length) return 'waits';
+      return a.marks.get('db')?.DivergedFrom ? 'diverged' : 'starts';
+    };
+    return { a, restoreImage, prove };
+  }
+
+  test('tells an intact disk from an old one', async () => {
+    const { restoreImage, prove } = await lose();
+    expect(await prove()).toBe('starts');
+    restoreImage();
+    expect(await prove()).toBe('diverged');
+  });
+
+  test('keeps a divergence that the standby has shown', async () => {
+    const { a, prove } = await lose();
+    for (const [name, mark] of a.marks) a.marks.set(name, { ...mark, DivergedFrom: 1 });
+    expect(await prove()).toBe('diverged');
+  });
+
+  test.each([
+    ['waits', 'the cluster has been restored', { Epoch: 2 }],
+    ['waits', 'the only manager learns of the outage after its start', { managers: ['a'] }],
+    ['starts', 'the only manager knew of the outage before its start', { managers: ['a'], DownSince: 500 }],
+  ])('%s if %s', async (expected, _case, options) => {
+    const { prove } = await lose(options);
+    expect(await prove()).toBe(expected);
   });
 });

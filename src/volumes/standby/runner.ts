@@ -5,7 +5,7 @@
  * A group is a set of services that must run on one node, with their volumes there.
  */
 
-import { type Clock, RucheError, Semaphore, withTimeout } from '../../base/index.ts';
+import { type Clock, type Instant, RucheError, Semaphore, withTimeout } from '../../base/index.ts';
 import type { ComparisonPlan, FetchObstacle, FetchRequest, StandbyIo, SyncPlan } from '../../control/index.ts';
 import {
   type AncestryProof,
@@ -14,6 +14,8 @@ import {
   findCompleteCopy,
   holdersOf,
   isForgottenGeneration,
+  knownCopyOf,
+  type Node,
   type NodeId,
   nameOf,
   type StandbyCopy,
@@ -87,9 +89,11 @@ export class StandbyRunner implements StandbyIo {
   readonly #lanes = new Map<string, Semaphore>();
   /** Each has a permit that the sync of a move holds, by the ID of the group's first record. */
   readonly #moves = new Map<string | undefined, Semaphore>();
+  readonly #startedAt: Instant;
 
   constructor(options: StandbyRunnerOptions) {
     this.#options = options;
+    this.#startedAt = options.clock.now();
   }
 
   /**
@@ -150,7 +154,12 @@ export class StandbyRunner implements StandbyIo {
 
     const unproven = new Set(records.filter(copyHolderOf));
     const proofs = Array.from(Map.groupBy(records, copyHolderOf), async ([standby, synced]) => {
-      if (standby !== undefined) await withinLimit((inner) => this.prove(nodeId, standby, synced, inner));
+      if (standby === undefined) return;
+      await withinLimit((inner) =>
+        this.#mayDoWithout(view, nodeId, view.get('node', standby))
+          ? this.#proveFromStore(view, nodeId, synced, inner)
+          : this.prove(nodeId, standby, synced, inner),
+      );
       for (const record of synced) unproven.delete(record);
     });
     const supersededIds = new Set<string>();
@@ -161,6 +170,41 @@ export class StandbyRunner implements StandbyIo {
     const results = await Promise.allSettled([...proofs, ...checks]);
     const isComplete = results.every(({ status }) => status === 'fulfilled');
     return { isComplete, supersededIds: [...supersededIds], unprovenIds: Array.from(unproven, ({ ID }) => ID) };
+  }
+
+  /**
+   * Reports whether the store may stand in for a standby. It does so only for one that is down, because it can be a
+   * minute behind.
+   *
+   * If the primary is the only manager, a restored image has an old store too, which would vouch for the old data. That
+   * store counts only if it knew of the outage before this daemon started. An image from a time at which the standby
+   * still worked does not.
+   */
+  #mayDoWithout(view: View, primary: NodeId, standby: Node | undefined): boolean {
+    if (standby === undefined) return true;
+    const { DownSince } = standby.Internal;
+    if (standby.Status.State !== 'down' || DownSince === undefined) return false;
+    if ([...view.find('node', 'has', 'managerStatus')].some(({ ID }) => ID !== primary)) return true;
+    const { clock, manager } = this.#options;
+    return manager().storeNow() - DownSince > clock.now() - this.#startedAt;
+  }
+
+  /** Like `prove`, with the last states that the managers have stored. It rejects if a record has none. */
+  async #proveFromStore(
+    view: View,
+    primary: NodeId,
+    records: readonly VolumeRecord[],
+    signal: AbortSignal,
+  ): Promise<void> {
+    const { transport } = this.#options;
+    const epoch = view.cluster()?.Internal.Epoch ?? 0;
+    const copies = records.flatMap((record) => knownCopyOf(record, epoch)?.Entry ?? []);
+    if (copies.length < records.length) throw failed('the managers know nothing of the copy on the standby');
+    // A proof that succeeds clears a divergence, which the standby may have shown with a newer state than this.
+    const checks = await transport.check(primary, records.map(expectedVolumeOf), signal);
+    const intact = records.filter((_record, at) => checks[at]?.problem === undefined);
+    const volumes = intact.map(({ ID, Name }) => ({ recordId: ID, name: Name }));
+    await transport.proveAncestry(primary, { volumes, copies }, signal);
   }
 
   /** Returns the records of which a node has a volume with a generation that the store has forgotten. */

@@ -11,6 +11,7 @@ import { requiresMicromamba } from '../../support/conda.ts';
 import { importOfficialPostgres } from '../../support/database-images.ts';
 import { statusOf } from '../../support/ingress/client.ts';
 import { visitDuring } from '../../support/ingress/note-visitors.ts';
+import { labOk } from '../../support/lab.ts';
 import { LabSwarm } from '../../support/lab-swarm.ts';
 import { requiresPostgres } from '../../support/postgres.ts';
 import { withShortMonitor } from '../../support/short-waits.ts';
@@ -62,7 +63,7 @@ const requirements = { ...requiresBtrfs, ...requiresRestic, ...requiresPostgres,
 describe('volume operations under traffic', { ...requirements, timeout: 400_000 }, () => {
   let swarm: LabSwarm;
   let root: string;
-  const { ruche, tryRuche, docker, runningTask, snapshots } = commandsOn(() => swarm.socketOf('node1'));
+  const { ruche, docker, runningTask, snapshots } = commandsOn(() => swarm.socketOf('node1'));
   const visit = (name: string) =>
     statusOf({ name, host: labHostAddress(swarm.lab, { name: 'node1' }), signal: AbortSignal.timeout(150_000) });
   const otherWorker = async (service: string) => {
@@ -170,15 +171,14 @@ describe('volume operations under traffic', { ...requirements, timeout: 400_000 
   };
   for (const [kind, run] of Object.entries(operations)) test(`no request fails: ${kind}`, run);
 
-  test('after a reboot, a task waits for its silent standby until a user accepts the data', async () => {
+  test('after a reboot, a task starts on its intact disk although its standby is down', async () => {
     await waitForStandby();
     const [{ id, node: primary }, standby] = await Promise.all([runningTask('shop_api'), otherWorker('shop_api')]);
-    for (const host of [standby, primary]) await swarm.kill(host);
+    const web = await runningTask('shop_web');
+    for (const host of [standby, primary]) await labOk(['kill', '--lab', swarm.lab.name, host]);
     await swarm.start(primary);
-    const status = async () => (await tryRuche('status')).stdout;
-    await expect.poll(status, { timeout: OPERATION_TIMEOUT_MS }).toContain('waiting for the standby of volume shop_');
-    for (const volume of ['shop_rows', 'shop_pages']) await ruche(`volume reset ${volume} --yes`);
     expect((await runningTask('shop_api', id)).node).toBe(primary);
+    await runningTask('shop_web', web.id);
     expect(await ruche('exec shop_web cat /data/file')).toBe('content');
   });
 });

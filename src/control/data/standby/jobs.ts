@@ -5,9 +5,11 @@
  */
 import { type Instant, RucheError } from '../../../base/index.ts';
 import {
-  type CopyEvent,
+  knownCopyOf,
   type NodeId,
   type StandbyAssignment,
+  type StandbyCopy,
+  type StandbyEntry,
   syncedStandbyOf,
   type TaskTemplate,
   type VolumeRecord,
@@ -45,6 +47,8 @@ const MAX_CONCURRENT_SYNCS = 256;
 const REST_SHARE = 0.25;
 /** A problem is reported after this many failed syncs in a row. Fewer are normal while a node restarts. */
 const REPORTED_FAILURES = 3;
+/** How often the state of a busy volume's copy is stored. Storing each sync would write to Raft every second. */
+const KNOWN_COPY_INTERVAL_MS = 60_000;
 /** How often a standby pulls its group's images again. A node can remove an image that none of its tasks uses. */
 const PULL_INTERVAL_MS = 30 * 60_000;
 /**
@@ -62,13 +66,15 @@ export interface ComparisonPlan extends Pick<SyncPlan, 'from' | 'to'> {
   readonly recordIds: readonly string[];
 }
 
+type SyncResult = Pick<StandbyCopy, 'entries'>;
+
 /** The I/O of the standby jobs. All methods are idempotent. */
 export interface StandbyIo {
   /**
    * Resolves when the standby durably has every write from before the call. It rejects with the code `standby-failed`
    * if the standby could not store the sync.
    */
-  sync(plan: SyncPlan, signal: AbortSignal): Promise<unknown>;
+  sync(plan: SyncPlan, signal: AbortSignal): Promise<SyncResult>;
   /** Compares the standby's copy with the original. The standby itself keeps and reports a difference. */
   compare(plan: ComparisonPlan, signal: AbortSignal): Promise<void>;
   /** Has a primary prove that its volumes descend from a standby's copies. It notes a failed proof in their marks. */
@@ -83,10 +89,10 @@ export interface StandbyIo {
 }
 
 /**
- * Creates the job that syncs each standby at its interval. It writes to the store only after the first copy, and when
- * syncs start or stop failing.
+ * Creates the job that syncs each standby at its interval. It writes to the store only after the first copy, when
+ * syncs start or stop failing, and once a minute while the data changes.
  */
-export function standbySyncJob(io: Pick<StandbyIo, 'sync'>): LeaderJob<SyncPlan> {
+export function standbySyncJob(io: Pick<StandbyIo, 'sync'>): LeaderJob<SyncPlan, SyncResult> {
   return {
     name: 'standby-syncs',
     timeoutMs: SYNC_TIMEOUT_MS,
@@ -106,7 +112,7 @@ export function standbySyncJob(io: Pick<StandbyIo, 'sync'>): LeaderJob<SyncPlan>
     },
     perform: (plan, signal) => io.sync(plan, signal),
     record(view, id, outcome, context) {
-      if (outcome.kind === 'succeeded') return changeAssignment(view, id, context, afterSync, { kind: 'synced' });
+      if (outcome.kind === 'succeeded') return recordSync(view, id, outcome.result, context);
       // Store the error only once. Its message can differ in each attempt, which would cause a write to the store every
       // time.
       if (outcome.failures !== REPORTED_FAILURES) return undefined;
@@ -119,6 +125,25 @@ export function standbySyncJob(io: Pick<StandbyIo, 'sync'>): LeaderJob<SyncPlan>
       }));
     },
   };
+}
+
+function recordSync(view: View, id: string, { entries }: SyncResult, context: WriteContext): Transaction | undefined {
+  const writes = new RecordWrites(view, context);
+  const Epoch = view.cluster()?.Internal.Epoch ?? 0;
+  for (const record of groupOfKey(view, id)?.records ?? []) {
+    const Standby = record.Standby && afterSync(record.Standby);
+    const Entry = entries.find(({ recordId }) => recordId === record.ID);
+    const isDue = Entry !== undefined && isWorthStoring(record, Entry, Epoch, context.now);
+    const change = isDue ? { Standby, KnownCopy: { Entry, Epoch, At: context.now } } : { Standby };
+    writes.update(record, change, { kind: 'synced' });
+  }
+  return writes.transactions()[0];
+}
+
+function isWorthStoring(record: VolumeRecord, entry: StandbyEntry, epoch: number, now: Instant): boolean {
+  const known = knownCopyOf(record, epoch);
+  if (known === undefined) return true;
+  return known.Entry.snapshotId !== entry.snapshotId && now >= known.At + KNOWN_COPY_INTERVAL_MS;
 }
 
 /** Returns an assignment without the failures of earlier syncs. */
@@ -224,11 +249,10 @@ function changeAssignment(
   id: string,
   context: WriteContext,
   change: (stored: StandbyAssignment) => StandbyAssignment,
-  ...events: CopyEvent[]
 ): Transaction | undefined {
   const writes = new RecordWrites(view, context);
   for (const record of groupOfKey(view, id)?.records ?? [])
-    writes.update(record, { Standby: record.Standby && change(record.Standby) }, ...events);
+    writes.update(record, { Standby: record.Standby && change(record.Standby) });
   return writes.transactions()[0];
 }
 

@@ -12,7 +12,6 @@ import {
   type VolumeCheck,
   type VolumeRecord,
 } from '../../../model/index.ts';
-import type { JobOutcome } from '../../runtime/leader-job.ts';
 import {
   dataRelocation,
   findVolumeRecord,
@@ -90,7 +89,7 @@ function start(first = specOf('db', STANDBY, [volume('data')]), ...others: Servi
     return node;
   };
   /** Returns whether the outcome was stored. */
-  const finishSync = (outcome: JobOutcome<unknown> = { kind: 'succeeded', result: undefined }) => {
+  const finishSync = (outcome: Parameters<typeof syncs.record>[2] = { kind: 'succeeded', result: { entries: [] } }) => {
     const write = syncs.record(world.view, ID, outcome, context());
     if (write !== undefined) world.apply([write]);
     return write !== undefined;
@@ -113,6 +112,23 @@ test('refuses the label where a standby could not have the data', () => {
     accepting(specOf('db', { ...STANDBY, 'ruche.volume.ignore': '/files' }, [volume('data'), hostPath])),
   ).not.toThrow();
   expect(accepting(specOf('db', { 'ruche.volume.standby': '10ms' }, [volume('data')]))).toThrow('from 1s to 1h');
+});
+
+test('stores the state of the copy at once, and then at most once a minute while it changes', () => {
+  const { world, record, addNode, finishSync } = start();
+  addNode();
+  const sync = (snapshotId: string) => {
+    const entry = { recordId: record().ID, snapshotId, generation: 1, sequence: 1, confirmedAt: 0 };
+    finishSync({ kind: 'succeeded', result: { entries: [entry] } });
+    return record().KnownCopy?.Entry.snapshotId;
+  };
+  expect([sync('first'), sync('second')]).toEqual(['first', 'first']);
+  world.run(61);
+  expect(sync('third')).toBe('third');
+  const stored = record().KnownCopy;
+  world.run(61);
+  sync('third');
+  expect(record().KnownCopy).toEqual(stored);
 });
 
 describe('a node with a generation that the store has forgotten', () => {
