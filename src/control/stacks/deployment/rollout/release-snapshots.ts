@@ -112,8 +112,10 @@ export function awaitedSnapshot(stack: StoredStack): ReleaseSnapshot | undefined
 
 /** Returns the snapshots that a release needs now. */
 function dueSnapshots(view: View, stack: StoredStack): ReleaseSnapshot[] {
-  const { Phase, Rollback, Checkpoints = [] } = stack.Deployment;
+  const { Phase, Rollback, VolumeSteps, Checkpoints = [] } = stack.Deployment;
   if (Phase !== 'rollout' || Rollback !== undefined) return [];
+  // The requests describe the volumes as they will be after the moves: on another node, and in its pool.
+  if (VolumeSteps?.Remaining.some(({ Kind }) => Kind === 'move')) return [];
   if (awaitedSnapshot(stack) !== undefined) return (latestRecord(stack).Snapshots ?? []).filter(isRequested);
   return Checkpoints.filter((each) => isPreReleaseSnapshotDue(view, each)).map(({ Snapshot }) => Snapshot);
 }

@@ -2,6 +2,7 @@
 
 import { expect, test } from 'vitest';
 import { job, Labels, StackWorld, service } from '../../../../../test/support/control/stack-world.ts';
+import type { View } from '../../../../store/index.ts';
 import { listOperations } from '../../../volumes/records/index.ts';
 import { releaseSnapshotJob } from './release-snapshots.ts';
 
@@ -79,4 +80,19 @@ test('a plan announces no conversion if the label only moves to another user of 
   takeSnapshot(world);
   expect(world.finish().State).toBe('succeeded');
   expect(conversions(world)).toEqual([]);
+});
+
+test('the snapshot of a release waits for its moves, which can take longer than all its attempts', () => {
+  const world = new StackWorld();
+  expect(world.deploy([service('app', 'app:1', { container, Labels: SNAPSHOTS })]).State).toBe('succeeded');
+  world.start([service('app', 'app:2', { container, Labels: SNAPSHOTS })]);
+  world.run(1);
+  const [stack = expect.unreachable()] = world.view.list('stack');
+  const snapshotJob = releaseSnapshotJob(() => expect.unreachable());
+  const [key = expect.unreachable()] = snapshotJob.keys(world.view);
+  expect(snapshotJob.input(world.view, key)).toBeDefined();
+
+  const Deployment = { ...stack.Deployment, VolumeSteps: { Remaining: [{ Kind: 'move' }], Started: [] } };
+  const moving = { get: () => ({ ...stack, Deployment }) } as unknown as View;
+  expect(snapshotJob.input(moving, key)).toBeUndefined();
 });
