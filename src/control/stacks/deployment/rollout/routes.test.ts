@@ -214,8 +214,9 @@ describe('a host name or a path', () => {
 
   test('does not keep a service running beside the one that takes over its volume', () => {
     const container = { Mounts: [{ Type: 'volume', Source: 'shop_data', Target: '/data' }] } as const;
-    const world = running(routed('web', 'app:1', [A], { container }));
-    world.start([routed('site', 'app:1', [A], { container })]);
+    const Labels = { 'ruche.update.overlap': 'always' };
+    const world = running(routed('web', 'app:1', [A], { container, Labels }));
+    world.start([routed('site', 'app:1', [A], { container, Labels })]);
     const writers = () => [...world.view.list('task')].filter(({ Status }) => Status.State === 'running');
     expect(world.finish(() => expect(writers().length).toBeLessThan(2)).State).toBe('succeeded');
     expect(world.get(A)).toBe('site app:1');
