@@ -5,7 +5,7 @@ import { relative, sep } from 'node:path';
 import { formatList, messageOf, RucheError } from '../../../../base/index.ts';
 import { type CheckoutFlags, ProjectInputs, type ProjectLocation } from '../../../../compose/index.ts';
 import { type DeployedCheckout, describeSource, type Plan } from '../../../../contract/index.ts';
-import type { RevisionSource, StackRequest } from '../../../../model/index.ts';
+import type { CheckoutRepository, RevisionSource, StackRequest } from '../../../../model/index.ts';
 import { ExecError } from '../../../../os/index.ts';
 import { findInclusion, type Inclusion, identifyRepository } from './history.ts';
 import { Repository, resolveLinks } from './repository.ts';
@@ -51,7 +51,9 @@ export class Checkout extends ProjectInputs {
     flags: CheckoutFlags = {},
   ): Promise<Checkout> {
     try {
-      return new Checkout(location, deployed, await Repository.open(location.directory), flags);
+      const checkout = new Checkout(location, deployed, await Repository.open(location.directory), flags);
+      if (checkout.repository === undefined) checkout.#compareOrigin({}, true);
+      return checkout;
     } catch (error) {
       if (!(error instanceof ExecError || error instanceof RucheError)) throw error;
       const checkout = new Checkout(location, deployed, undefined, flags);
@@ -83,21 +85,30 @@ export class Checkout extends ProjectInputs {
       running?.Commit && this.#isOtherCommit() ? findInclusion(root, running.Commit) : ('included' as const),
     ]);
     const Path = relative(root, resolveLinks(this.directory)).replaceAll(sep, '/') || '.';
-    this.origin = { ...this.origin, Repository: { ...identity, Path } };
+    this.#compareOrigin({ ...identity, Path }, isOther);
     this.#inclusion = inclusion;
-
-    if (this.#isNamedByDirectory && (isOther || (earlier.Path ?? Path) !== Path)) {
-      const source = isOther
-        ? `another repository${earlier.Remotes?.length ? ` (${earlier.Remotes[0]})` : ''}`
-        : `the folder ${earlier.Path}`;
-      const message = `the stack ${this.stack} was deployed from ${source}, and this project would replace it and get its data; for a stack of its own, add a top-level "name" to the Compose file`;
-      this.omissions.set(`project:${this.stack}`, message);
-    }
     if (inclusion === 'left-out' && running?.Commit)
       this.missingInputs.set(
         `commit:${running.Commit.slice(0, SHORT_COMMIT_CHARACTERS)}`,
         `this checkout leaves out the running commit ${describeSource(running)}, so it undoes that release`,
       );
+  }
+
+  /**
+   * Records where the project is, and asks if the stack was deployed from another project in a folder of the same name.
+   *
+   * @param own It is empty for a project that is in no repository.
+   */
+  #compareOrigin(own: CheckoutRepository, isOtherRepository: boolean): void {
+    if (this.isPreview) return;
+    const { Path, Remotes: [remote] = [] } = this.deployed.Record?.Repository ?? {};
+    this.origin = { ...this.origin, Repository: own };
+    if (!this.#isNamedByDirectory || Path === undefined || (!isOtherRepository && Path === own.Path)) return;
+
+    const repository = own.Path === undefined ? 'a Git repository' : 'another repository';
+    const source = isOtherRepository ? `${repository}${remote ? ` (${remote})` : ''}` : `the folder ${Path}`;
+    const message = `the stack ${this.stack} was deployed from ${source}, and this project would replace it and get its data; for a stack of its own, add a top-level "name" to the Compose file`;
+    this.omissions.set(`project:${this.stack}`, message);
   }
 
   /** Marks the commit as modified if the checkout has changed since `readSource`, because a build may have read the change. */

@@ -27,3 +27,21 @@ test.each(['nothing', 'an edit', 'a commit'])('records the source after %s durin
   expect(checkout.requestFields(false).Source).toMatchObject({ Subject: 'First', IsDirty: isChanged });
   expect(checkout.warnings.size).toBe(isChanged ? 1 : 0);
 });
+
+test.each([
+  { isNamedByDirectory: true, Repository: { Path: '.' }, expected: ['project:app'] },
+  { isNamedByDirectory: true, Repository: {}, expected: [] },
+  { isNamedByDirectory: false, Repository: { Path: '.' }, expected: [] },
+])(
+  'a folder without Git replaces the project of a repository only if it is named or accepted: %j',
+  async ({ isNamedByDirectory, Repository, expected }) => {
+    const directory = realpathSync(mkdtempSync(join(tmpdir(), 'ruche-source-')));
+    onTestFinished(() => rmSync(directory, { recursive: true }));
+    const location = { name: 'app', directory, composeFile: join(directory, 'compose.yaml'), isNamedByDirectory };
+    const checkout = await Checkout.open(location, { ...NOTHING_DEPLOYED, Record: { Repository } });
+    await checkout.readSource();
+    expect(checkout.omissionsOf(undefined).map(({ Accept }) => Accept)).toEqual(expected);
+    // The next deployment from this folder needs no answer.
+    expect(checkout.requestFields(false).Checkout?.Repository).toBeUndefined();
+  },
+);
