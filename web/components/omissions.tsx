@@ -8,23 +8,22 @@ interface Props {
   readonly onChange: (accepted: string[]) => void;
 }
 
-/** Lists what a stack has and a plan lacks. The user gives up each thing with its own box. */
+/**
+ * Lists what a stack has and a plan lacks. The user gives up each thing with its own box. A message may say that something
+ * is kept, so it must not be the label of that box.
+ */
 export function Omissions({ omissions, accepted, onChange }: Props) {
-  if (omissions.length === 0) return null;
-  return (
-    <fieldset className="field">
-      <legend>Check what you want to give up</legend>
-      {Array.from(
-        Map.groupBy(omissions, ({ Accept }) => Accept),
-        ([key, group]) => (
-          <Checkbox
-            key={key}
-            label={group.map(({ Message }) => Message).join('; ')}
-            checked={accepted.includes(key)}
-            onChange={(isChecked) => onChange(isChecked ? [...accepted, key] : accepted.filter((each) => each !== key))}
-          />
-        ),
-      )}
-    </fieldset>
-  );
+  const groups = Map.groupBy(omissions, ({ Accept }) => Accept);
+  return Array.from(groups, ([key, group]) => (
+    <div key={key} className="field">
+      {group.map(({ Message }) => (
+        <span key={Message}>{Message}.</span>
+      ))}
+      <Checkbox
+        label={`Give that up (${key})`}
+        checked={accepted.includes(key)}
+        onChange={(isChecked) => onChange(isChecked ? [...accepted, key] : accepted.filter((each) => each !== key))}
+      />
+    </div>
+  ));
 }

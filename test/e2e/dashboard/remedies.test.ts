@@ -257,6 +257,9 @@ describe('remedies', { ...requiresBtrfs, ...requiresRestic, timeout: TEST_TIMEOU
 
     await button(page, 'Roll back diary').click();
     await see(page, 'diary_db: the service keeps its label ruche.volume.snapshots');
+    // A box that has this message as its label would do the opposite of what it says.
+    expect(await page.getByRole('checkbox', { name: 'keeps' }).count()).toBe(0);
+    await page.getByRole('checkbox', { name: 'Give that up (protection:snapshots)' }).check();
     await button(page, 'Roll back').click();
     await see(card(page, 'diary'), 'Revision 3');
     await ruche('stack wait diary');
