@@ -190,6 +190,7 @@ export {
   planRisks,
   progressRow,
   questionPhrases,
+  rollbackObstacle,
   shortenDigests,
   withOmissions,
   withoutRepeatedNotes,

@@ -123,6 +123,14 @@ export function planObstacle({ Fit }: Plan): string | undefined {
   return rejected && `no node can start ${rejected.Service}: ${rejected.Reason}`;
 }
 
+/** Returns why the API refuses a rollback without data. One that keeps all that it would change must not look like a success. */
+export function rollbackObstacle(plan: Plan): string | undefined {
+  const kept = plan.Omissions?.filter(({ IsKept }) => IsKept) ?? [];
+  if (kept.length === 0 || changedServices(plan).length > 0) return undefined;
+  const options = new Set(kept.map(({ Accept }) => `--accept ${formatShellArgument(Accept)}`));
+  return `that revision differs only in what a rollback keeps; to give that up, add: ${[...options].join(' ')}`;
+}
+
 export function shortenDigests(image: string): string {
   return image.replaceAll(/sha256:([0-9a-f]{12})[0-9a-f]{52}/g, '$1');
 }

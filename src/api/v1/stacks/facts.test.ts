@@ -53,19 +53,23 @@ function request({ Image = CACHE, Type = 'volume', Source = 'shop_data', Labels 
   return { Services: [{ Spec, PortsWithoutAddress: Ports }] };
 }
 
-test.each([
-  ['publishes the port of a cache', {}, { Ports: [PORT] }, /port 7000/],
-  ['renames a volume', {}, { Source: 'shop_renamed' }, /--allow-empty-volumes/],
-  ['replaces a volume with a host path', {}, { Type: 'bind', Source: '/srv/data' }, /--allow-empty-volumes/],
-  ['drops an allowlist', { Labels: { ...ROUTE, 'ruche.http.allow': '192.0.2.0/24' } }, { Labels: ROUTE }, /allowlist/],
-])('a request that %s stays refused while each source of facts fails', async (_what, before, after, reason) => {
-  await api.root('POST', `${SHOP}/deploy`, request({ ...before, Image: 'busybox:latest' }));
+async function deploy(body: object) {
+  await api.root('POST', `${SHOP}/deploy`, body);
   const progress = () => api.root('GET', `${SHOP}/deployment`);
   while (isInProgress((await progress()).Revision.State)) {
     api.clock.advance(1_000);
     await nextTurn();
   }
   expect((await progress()).Revision.State).toBe('succeeded');
+}
+
+test.each([
+  ['publishes the port of a cache', {}, { Ports: [PORT] }, /port 7000/],
+  ['renames a volume', {}, { Source: 'shop_renamed' }, /--allow-empty-volumes/],
+  ['replaces a volume with a host path', {}, { Type: 'bind', Source: '/srv/data' }, /--allow-empty-volumes/],
+  ['drops an allowlist', { Labels: { ...ROUTE, 'ruche.http.allow': '192.0.2.0/24' } }, { Labels: ROUTE }, /allowlist/],
+])('a request that %s stays refused while each source of facts fails', async (_what, before, after, reason) => {
+  await deploy(request({ ...before, Image: 'busybox:latest' }));
   for (failing of [undefined, ...SOURCES])
     await expect(api.root('POST', `${SHOP}/deploy`, request(after)), failing).rejects.toThrow(reason);
 });
@@ -82,4 +86,15 @@ test('the API applies a plan with an omission only if the request accepts it by 
   expect(await api.root('POST', `${SHOP}/deploy`, { ...body, Accepted: ['port:7000'] })).not.toHaveProperty(
     'Omissions',
   );
+});
+
+test('the API refuses a rollback that would keep all that it changes, instead of reporting a success', async () => {
+  const Image = 'busybox:latest';
+  await deploy(request({ Image, Labels: ROUTE }));
+  await deploy(request({ Image, Labels: { ...ROUTE, 'ruche.http.allow': '192.0.2.0/24' } }));
+  await expect(api.root('POST', `${SHOP}/rollback`, {})).rejects.toThrow(
+    /nothing was changed.*--accept guard:shop_cache/,
+  );
+  const plan = await api.root('POST', `${SHOP}/rollback`, { Accepted: ['guard:shop_cache'] });
+  expect(plan.Changes).toMatchObject([{ Action: 'update' }]);
 });

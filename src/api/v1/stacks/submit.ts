@@ -1,5 +1,5 @@
 import { type Instant, Semaphore } from '../../../base/index.ts';
-import { type Plan, type PlanQuery, planObstacle } from '../../../contract/index.ts';
+import { type Plan, type PlanQuery, planObstacle, rollbackObstacle } from '../../../contract/index.ts';
 import type { DeploymentPlan } from '../../../control/index.ts';
 import {
   type Caller,
@@ -178,12 +178,11 @@ async function submit(
   const onNodes = await checkOnNodes(ports, exchange, { request, purpose, isDryRun }, planned);
   const plan = withFindings(described, [...ofChanges.findings, ...onNodes]);
   if (isDryRun) return purpose === 'check' ? plan : checkFit(plan, planned, signal);
+  if (request.kind === 'rollback' && !request.withData) refuseObstacle(rollbackObstacle(plan));
   const { preparations, content } = planned.proposed;
   if (preparations.length === 0 && planned.submission.transaction === undefined) return plan;
-  if (hasStartRequirements(content.Services.map(({ Spec }) => Spec))) {
-    const obstacle = planObstacle(await checkFit(plan, planned, signal));
-    if (obstacle !== undefined) throw apiError('stack-plan-impossible', { obstacle });
-  }
+  if (hasStartRequirements(content.Services.map(({ Spec }) => Spec)))
+    refuseObstacle(planObstacle(await checkFit(plan, planned, signal)));
 
   if (submitted.enablesIngress) await enableIngress(ports, signal);
   await ofRequest.adoptVolumes();
@@ -191,6 +190,10 @@ async function submit(
   const write = () => commitRevision(ports, prepared, plan.Fingerprint, signal);
   await (parentStackOf(plan.Stack) === undefined ? write() : previewQueue.run(write, signal));
   return plan;
+}
+
+function refuseObstacle(obstacle: string | undefined): void {
+  if (obstacle !== undefined) throw apiError('stack-plan-impossible', { obstacle });
 }
 
 function commitRevision({ swarm }: ApiPorts, { decide }: Prepared, fingerprint: string, signal: AbortSignal) {

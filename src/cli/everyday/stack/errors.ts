@@ -35,11 +35,6 @@ export const stackCliError = defineErrors({
     message: ({ messages, options }: { messages: readonly string[]; options: string }) =>
       `nothing was changed, because this plan gives up what the stack has:\n  ${messages.join('\n  ')}\nIf you want that, add: ${options}`,
   },
-  'stack-rollback-empty': {
-    kind: 'invalid',
-    message: ({ lines }: { lines: readonly string[] }) =>
-      `nothing was changed, because that revision differs only in what a rollback keeps:\n  ${lines.join('\n  ')}`,
-  },
   'stack-plan-unconfirmed': {
     kind: 'invalid',
     message: ({ risks }: { risks: string }) =>

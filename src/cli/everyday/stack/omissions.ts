@@ -2,12 +2,11 @@
 import { InvalidArgumentError, Option } from 'commander';
 import { formatShellArgument } from '../../../base/index.ts';
 import {
-  changedServices,
-  describeOmission,
   OMISSION_CODES,
   type Omission,
   openOmissions,
   type Plan,
+  rollbackObstacle,
   type StackChange,
 } from '../../../contract/index.ts';
 import { printable } from '../../shared/output.ts';
@@ -53,9 +52,8 @@ export async function confirmOmissions(plan: Plan, risks: readonly string[]): Pr
   return keys;
 }
 
-/** A rollback that keeps all that it would change must not look like a success. */
+/** The manager refuses this too, but a plan without any work is never sent to it. */
 export function refuseEmptyRollback(change: StackChange, plan: Plan): void {
-  const kept = plan.Omissions?.filter(({ IsKept }) => IsKept) ?? [];
-  if (change.action !== 'rollback' || change.body.Data || kept.length === 0 || changedServices(plan).length > 0) return;
-  throw stackCliError('stack-rollback-empty', { lines: kept.map((each) => printable(describeOmission(each))) });
+  const obstacle = change.action === 'rollback' && !change.body.Data ? rollbackObstacle(plan) : undefined;
+  if (obstacle !== undefined) throw stackCliError('stack-plan-refused', { obstacle: printable(obstacle) });
 }
