@@ -1,9 +1,9 @@
-import { mkdtempDisposable } from 'node:fs/promises';
+import { mkdtempDisposable, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { succeed } from '../../../../../test/support/command.ts';
-import { identifyRepository, remoteName } from './history.ts';
+import { findInclusion, identifyRepository, remoteName } from './history.ts';
 
 test.each([
   'https://git.example.com/team/shop.git',
@@ -38,4 +38,22 @@ test('a shallow clone is compared by its remotes, and forgets no root', async ()
   expect(await identifyRepository(at('shallow-shop'), deployed, undefined)).toEqual(deployed);
   for (const name of ['blog', 'shallow-blog'])
     expect(await identifyRepository(at(name), deployed, undefined)).toMatchObject({ isOther: true });
+});
+
+test('another commit with the same subject does not prove that a checkout has the running one', async () => {
+  await using directory = await mkdtempDisposable(join(tmpdir(), 'ruche-history-'));
+  const git = (...args: string[]) =>
+    succeed('git', ['-C', directory.path, '-c', 'user.name=a', '-c', 'user.email=a@example.com', ...args]);
+  const commit = async (content: string, subject: string) => {
+    await writeFile(join(directory.path, 'compose.yaml'), content);
+    await git('add', '.');
+    await git('commit', '-m', subject);
+    return (await git('rev-parse', 'HEAD')).trim();
+  };
+  await git('init');
+  const first = await commit('first', 'Start');
+  const running = await commit('a fix', 'Update compose.yaml');
+  await git('checkout', '--detach', first);
+  await commit('without the fix', 'Update compose.yaml');
+  expect(await findInclusion(directory.path, running)).toBe('unknown');
 });

@@ -10,7 +10,7 @@ const MAX_IDENTIFIERS = 20;
 
 /**
  * Whether the commit that is checked out has the changes of another one. That is unknown if the clone lacks the other
- * commit, or the history between the two.
+ * commit or the history between the two, or if only a commit message says so.
  */
 export type Inclusion = 'included' | 'left-out' | 'unknown';
 
@@ -19,23 +19,25 @@ export async function findInclusion(root: string, commit: string): Promise<Inclu
   const found = await runGit(root, 'merge-base', ['HEAD', commit]);
   if (found.code !== 0) return (await isShallow(root)) ? 'unknown' : 'left-out';
   const base = found.stdout.trim();
-  return base === commit || (await wasSquashed(root, base, commit)) ? 'included' : 'left-out';
+  return base === commit ? 'included' : await findSquashed(root, base, commit);
 }
 
 /** A squash merge or a rebase gives the changes new commits. Each file that has changed then has its content in one of those. */
-async function wasSquashed(root: string, base: string, commit: string): Promise<boolean> {
+async function findSquashed(root: string, base: string, commit: string): Promise<Inclusion> {
   const format = ['-r', '-z', '--raw', '--no-abbrev', '--no-renames'];
   const changed = blobsOf(await gitOutput(root, 'diff-tree', [...format, base, commit, '--']));
   const later = blobsOf(await gitOutput(root, 'log', [...format, '--format=', `${base}..HEAD`, '--']));
-  if (changed.isSubsetOf(later)) return true;
+  if (changed.isSubsetOf(later)) return 'included';
   // If both sides have changed one file, only the message of the merge still names the commits that it contains.
+  // That proves nothing, because two people can write the same subject, such as "Update compose.yaml".
   const subjects = (await gitOutput(root, 'log', ['--no-merges', '--format=%s', `${base}..${commit}`, '--'])).split(
     '\n',
   );
   const messages = await gitOutput(root, 'log', ['--format=%B', `${base}..HEAD`, '--']);
   const pathsOf = (blobs: ReadonlySet<string>) => new Set(Array.from(blobs, (blob) => blob.slice(blob.indexOf(' '))));
   const isNamed = (subject: string) => subject.length >= MIN_SUBJECT_CHARACTERS && messages.includes(subject);
-  return pathsOf(changed).isSubsetOf(pathsOf(later)) && subjects.filter(Boolean).every(isNamed);
+  const mayBeMerged = pathsOf(changed).isSubsetOf(pathsOf(later)) && subjects.filter(Boolean).every(isNamed);
+  return mayBeMerged ? 'unknown' : 'left-out';
 }
 
 /** Returns the new content and the path of each entry in Git's raw output. */
