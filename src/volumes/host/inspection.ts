@@ -2,7 +2,7 @@
 import { formatServer, serverOfFile, type VolumeReference } from '../../model/index.ts';
 import { describeExit, exec, jailCommand, readScript, statHostPath, TOOL_ENVIRONMENT } from '../../os/index.ts';
 import { failed } from '../errors.ts';
-import type { DatabaseSearch, VolumeResults } from '../transport/operations.ts';
+import type { ChangeSearch, DatabaseSearch, VolumeResults } from '../transport/operations.ts';
 import { jailOf } from './archive.ts';
 import { findDirectory, findHostPath, type HostEngines } from './directories.ts';
 import { identityOf } from './staging.ts';
@@ -47,15 +47,17 @@ export async function findDatabases(
 /** Reports whether anything in a volume may have changed since a time of day, in milliseconds since the epoch. */
 export async function hasChangedSince(
   engines: HostEngines,
-  { volume, sinceMs }: { readonly volume: VolumeReference; readonly sinceMs: number },
+  { volume, sinceMs, ignoresAttributes }: ChangeSearch,
   signal: AbortSignal,
 ): Promise<boolean> {
   const directory = await readableDirectory(engines, volume, signal);
   if (directory === undefined) return true;
-  // A process can set the modification time of a file, but not its change time. Of a directory, only the entries count,
-  // because an engine sets the owner of an empty volume for each new container.
   const since = `@${sinceMs / 1_000}`;
-  const isChanged = ['(', '-type', 'd', '-newermt', since, '-o', '!', '-type', 'd', '-newerct', since, ')'];
+  // A process can set the modification time of a file, but not its change time. A new owner or mode updates only the latter.
+  const isTouched = ['-newerct', since];
+  const isWritten = [...isTouched, '-newermt', since];
+  // Of a directory, only the entries count, because an engine sets the owner of an empty volume for each new container.
+  const isChanged = ignoresAttributes ? isWritten : ['(', ...isWritten, '-o', '!', '-type', 'd', ...isTouched, ')'];
   const command = ['find', '/volume', ...isChanged, '-printf', 'x', '-quit'];
   return (await runInJail(directory, command, signal)) !== '';
 }

@@ -1,7 +1,7 @@
 // @slow
 
 import { existsSync } from 'node:fs';
-import { mkdir, mkdtemp, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
+import { mkdir, mkdtemp, readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
@@ -368,6 +368,23 @@ describe('the I/O of a move', { ...skipUnless(canMove, 'requires root and rsync'
       transport.findDatabases(move.Spec.Target.NodeID, { volume, subpath, paths: [] }, never);
     expect(await find('')).toEqual([{ path: '17/docker', server: { name: 'PostgreSQL', version: '17' } }]);
     expect(await find('missing')).toEqual([]);
+  });
+
+  test.each([
+    { script: 'true', isChanged: false, isWritten: false },
+    { script: 'chown -R 999 .; chmod -R g+w .', isChanged: true, isWritten: false },
+    { script: 'echo more >> dir/file', isChanged: true, isWritten: true },
+    { script: 'rm dir/file', isChanged: true, isWritten: true },
+    { script: 'touch -d 2001-02-03 dir/new; mv dir/new dir/file', isChanged: true, isWritten: true },
+  ])('tells changed files from written ones after `$script`', async ({ script, isChanged, isWritten }) => {
+    const { target, transport, move, inVolume } = await connect();
+    // The file system's clock is coarser than the process's, so the time comes from a file too.
+    await inVolume(target, 'mkdir dir; echo one > dir/file; sleep 0.02; touch ../since; sleep 0.02');
+    const { mtimeMs } = await stat(join(target.pathOf(volume.Name), '../since'));
+    await inVolume(target, script);
+    const request = [move.Spec.Target.NodeID, volume, mtimeMs, never] as const;
+    expect(await transport.hasChangedSince(...request)).toBe(isChanged);
+    expect(await transport.hasWritesSince(...request)).toBe(isWritten);
   });
 
   test('copies the changes that a comparison of sizes and times would miss', async () => {

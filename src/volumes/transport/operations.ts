@@ -127,6 +127,14 @@ export interface DatabaseSearch {
   readonly paths: readonly string[];
 }
 
+export interface ChangeSearch {
+  readonly volume: VolumeReference;
+  /** A time of day, in milliseconds since the epoch. */
+  readonly sinceMs: number;
+  /** Set if a file does not count when only its owner or its mode was set. */
+  readonly ignoresAttributes?: true;
+}
+
 /** One of the two servers of an upgrade. The paths are those in its container. */
 export interface UpgradeServer extends Omit<StandInRequest, 'id'> {
   readonly mountPoint: string;
@@ -170,7 +178,7 @@ export type VolumeRequest =
   | ({ readonly operation: 'find-databases' } & DatabaseSearch)
   /** Its input is a `LoginAttempt` as JSON. */
   | { readonly operation: 'try-login'; readonly containerId: string }
-  | { readonly operation: 'find-changes'; readonly volume: VolumeReference; readonly sinceMs: number }
+  | ({ readonly operation: 'find-changes' } & ChangeSearch)
   | ({ readonly operation: 'adopt' } & AdoptionRequest)
   | { readonly operation: 'probe'; readonly path: string }
   | { readonly operation: 'measure' | 'digest'; readonly volume: VolumeReference }

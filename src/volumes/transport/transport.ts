@@ -175,6 +175,11 @@ export class VolumeTransport {
     return this.#result(nodeId, { operation: 'find-changes', volume, sinceMs }, signal);
   }
 
+  /** Like `hasChangedSince`, but it ignores the `chown -R` with which many entrypoints start. */
+  hasWritesSince(nodeId: NodeId, volume: VolumeReference, sinceMs: number, signal: AbortSignal): Promise<boolean> {
+    return this.#result(nodeId, { operation: 'find-changes', volume, sinceMs, ignoresAttributes: true }, signal);
+  }
+
   /** Sets passwords in the data of an operation, which no task may be using. It can be repeated. */
   async setPasswords(nodeId: NodeId, operationId: string, plan: PasswordPlan, signal: AbortSignal): Promise<void> {
     await resultOf(this.#call(nodeId, { operation: 'set-passwords', operationId }, signal, jsonInput(plan)));

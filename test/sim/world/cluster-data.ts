@@ -308,7 +308,7 @@ export class ClusterData {
       comparisons: {
         compareSnapshots: (nodeId, ids, signal) => call(nodeId, signal, ({ data }) => data.hasChangedSince(ids)),
         // Simulated entries have no times, so only an empty volume is known to be unchanged.
-        hasChangedSince: (nodeId, { Name }, _sinceMs, signal) =>
+        hasWritesSince: (nodeId, { Name }, _sinceMs, signal) =>
           call(nodeId, signal, ({ data }) => data.open(Name).entries.length > 0),
       },
       sendHolders,

@@ -43,7 +43,7 @@ import {
 import { World } from './world.ts';
 
 const unreachableNode = () => Promise.reject(new Error('the world responds in place of the nodes'));
-const comparisonJob = dataComparisonJob({ compareSnapshots: unreachableNode, hasChangedSince: unreachableNode });
+const comparisonJob = dataComparisonJob({ compareSnapshots: unreachableNode, hasWritesSince: unreachableNode });
 
 export type RequestedService = NonNullable<StackRequest['Services']>[number];
 export const Labels = { [STACK_LABEL]: 'shop' };

@@ -218,12 +218,12 @@ test.each([
   [false, []],
   [true, ['b']],
 ])('files are examined only if the snapshots differ: %s', async (differs, changed) => {
-  const hasChangedSince = vi.fn(async (_node, { Name }) => Name === 'b');
-  const comparison = dataComparisonJob({ compareSnapshots: async () => differs, hasChangedSince });
+  const hasWritesSince = vi.fn(async (_node, { Name }) => Name === 'b');
+  const comparison = dataComparisonJob({ compareSnapshots: async () => differs, hasWritesSince });
   const Compared = [
     { Service: 'web', NodeID: 'n' as NodeId, Volumes: ['a', 'b'], SinceMs: 1, SnapshotIDs: ['1', '2'] },
   ];
   const data = { Phase: 'checking', Services: [], Remaining: [], Compared } as const;
   expect(await comparison.perform({ revision: 2, data }, new AbortController().signal)).toEqual(changed);
-  expect(hasChangedSince).toHaveBeenCalledTimes(differs ? 2 : 0);
+  expect(hasWritesSince).toHaveBeenCalledTimes(differs ? 2 : 0);
 });

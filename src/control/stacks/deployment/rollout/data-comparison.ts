@@ -22,8 +22,8 @@ const ATTEMPTS = 5;
 export interface ComparisonIo {
   /** Asks a node whether any volume has changed since its snapshot with one of these IDs was taken. */
   compareSnapshots(nodeId: NodeId, ids: readonly string[], signal: AbortSignal): Promise<boolean>;
-  /** Asks a node whether a file of a volume has changed since a time of day, in milliseconds since the epoch. */
-  hasChangedSince(nodeId: NodeId, volume: VolumeReference, sinceMs: number, signal: AbortSignal): Promise<boolean>;
+  /** Asks a node whether a file of a volume was written since a time of day, in milliseconds since the epoch. */
+  hasWritesSince(nodeId: NodeId, volume: VolumeReference, sinceMs: number, signal: AbortSignal): Promise<boolean>;
 }
 
 interface ComparisonInput {
@@ -53,7 +53,7 @@ async function compareVolumes(
 ): Promise<string[]> {
   if (SnapshotIDs !== undefined && !(await io.compareSnapshots(NodeID, SnapshotIDs, signal))) return [];
   const results = await Promise.all(
-    Volumes.map((Name) => io.hasChangedSince(NodeID, { Name, Labels: {} }, SinceMs, signal)),
+    Volumes.map((Name) => io.hasWritesSince(NodeID, { Name, Labels: {} }, SinceMs, signal)),
   );
   return Volumes.filter((_, index) => results[index]);
 }
