@@ -38,7 +38,7 @@ describe.each([
   ] as const)('keeps all invariants with $name at any time', async ({ event }) => {
     let completed = 0;
     // A multiple of five would start an earlier version, which has no upgrades.
-    for (const seed of [2, 4, 6, 9]) {
+    for (const seed of [2, 4, 6, 9, 11, 12]) {
       const counts = await run(hasStandby, [{ atMs: 800 * seed, ...event }], seed);
       expect(counts.has('response to deploy of a stack: feature-unavailable')).toBe(false);
       completed += counts.get('branch operation from upgrade complete') ?? 0;

@@ -32,10 +32,14 @@ const bank: ScenarioEvent[] = [
   { atMs: 500, stack: { kind: 'deploy', stack: 'bank', services: [{ ...withVolume('db', 1), hasSnapshots: true }] } },
   { atMs: 30_000, data: { kind: 'snapshot', host: '', slot: 1 } },
 ];
-/** The scheduler puts the second service on the idle worker. */
+/** A new volume joins the stack's other data, so a move takes the database away from it. */
 const splitBank: ScenarioEvent[] = [
   { atMs: 500, stack: { kind: 'deploy', stack: 'bank', services: [withVolume('db', 1)] } },
+  // The first data action only sets the repository.
+  { atMs: 1_000, data: { kind: 'backup', host: '', slot: 1 } },
+  { atMs: 8_000, data: { kind: 'move', host: 'worker1', slot: 1 } },
   { atMs: 20_000, stack: { kind: 'deploy', stack: 'bank', services: [withVolume('db', 1), withVolume('files', 2)] } },
+  { atMs: 30_000, data: { kind: 'move', host: 'worker2', slot: 1 } },
 ];
 const running = (counts: ReadonlyMap<string, number>) =>
   [...counts.keys()].flatMap((key) => /^running (.*)/.exec(key)?.[1] ?? []).sort();

@@ -138,7 +138,8 @@ export function poolOperationUnderFault(
   faultAfterMs: number,
 ): ScenarioEvent[] {
   const services = deployment.services.map((member) => ({ ...member, hasSnapshots: true }));
-  const operation = kind === 'convert' ? { stack: deployment } : { data: { kind, host: 'worker2', slot: 1 } };
+  const withoutSnapshots = deploymentWith({ hasSnapshots: false });
+  const operation = kind === 'convert' ? { stack: withoutSnapshots } : { data: { kind, host: 'worker2', slot: 1 } };
   return [
     { atMs: 500, stack: deployment },
     { atMs: 1_000, data: { kind: 'backup', host: '', slot: 1 } },

@@ -238,7 +238,7 @@ export function requestOf(stack: string, members: readonly StackMember[]): Stack
             [DATABASE_SERVER_LABEL]: `PostgreSQL ${member.database}`,
             [DATABASE_DIRECTORY_LABEL]: '/data',
           }),
-          ...(hasSnapshots && { 'ruche.volume.snapshots': '1h' }),
+          ...(hasSnapshots !== undefined && { 'ruche.volume.snapshots': hasSnapshots ? '1h' : 'off' }),
           ...(hasStandby && { 'ruche.volume.standby': '5s' }),
           ...(hasStandby && !failsOver && { 'ruche.unreachable.action': 'keep' }),
           ...(spec.UpdateConfig?.Order === 'start-first' &&

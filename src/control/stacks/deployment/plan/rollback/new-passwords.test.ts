@@ -33,9 +33,9 @@ function start() {
   return world;
 }
 
-function expectFirstReleaseWithNewPassword(world: ComposeWorld): void {
+function expectFirstReleaseWithNewPassword(world: ComposeWorld, otherSecret = 'web:1'): void {
   const files = payloadFiles(world.containerOf('web')).flatMap((file) => payloadReader(world.view)(file) ?? []);
-  expect(files.map(payloadText).sort()).toEqual(['n3w/pass\n', 'web:1']);
+  expect(files.map(payloadText).sort()).toEqual(['n3w/pass\n', otherSecret]);
   expect(world.containerOf('web')).toMatchObject({
     Image: 'web:1',
     Env: ['DATABASE_URL=postgres://postgres:n3w%2Fpass@db/postgres', 'RELEASE=web:1'],
@@ -52,13 +52,13 @@ test('an automatic rollback keeps the password that the database has, and nothin
   expectFirstReleaseWithNewPassword(world);
 });
 
-test('a manual rollback of that release keeps the password too', () => {
+test('a manual rollback of that release keeps the password too, and the newest content of each secret', () => {
   const world = start();
   world.passwords = replaced;
   release(world, 'n3w/pass', 'web:2');
   world.passwords = undefined;
   expect(world.rollBack().State).toBe('succeeded');
-  expectFirstReleaseWithNewPassword(world);
+  expectFirstReleaseWithNewPassword(world, 'web:2');
 });
 
 test('a rollback with data to the revision with the old password names the one that has the snapshots', () => {
