@@ -30,6 +30,7 @@ import {
   type CheckVolume,
   type Exec,
   type FindDatabases,
+  type FindUnmountedDisk,
   noNetwork,
   noProber,
   type Prober,
@@ -91,6 +92,7 @@ export interface AgentOptions {
   readonly addDevices?: AddDevices;
   readonly checkVolume?: CheckVolume | undefined;
   readonly findDatabases?: FindDatabases | undefined;
+  readonly findUnmountedDisk?: FindUnmountedDisk | undefined;
   readonly stopStandIns?: StopStandIns | undefined;
   readonly projectMounts?: ProjectMounts | undefined;
   readonly anonymousVolumes?: AnonymousVolumes | undefined;
@@ -238,7 +240,7 @@ class NodeAgent implements Agent {
       projectMounts: options.projectMounts,
       anonymousVolumes: options.anonymousVolumes,
       checkVolume: options.checkVolume,
-      guard: new DataGuard({ clock, engine }),
+      guard: new DataGuard({ clock, engine, findUnmountedDisk: options.findUnmountedDisk }),
       hostPathExists: options.hostPathExists,
     };
     const { stopStandIns, findDatabases } = options;

@@ -274,6 +274,9 @@ export interface AgentStateStorage {
 /** Compares a volume on this node with the data that a task expects, and notes the ID of an `unmarked` one. It applies `StartsEmpty`. */
 export type CheckVolume = (expected: ExpectedVolume, signal: AbortSignal) => Promise<VolumeCheck>;
 
+/** Returns the mount point of the disk that had the files of a host path, if it is not mounted and the path is empty. */
+export type FindUnmountedDisk = (path: string, signal: AbortSignal) => Promise<string | undefined>;
+
 /** Returns the data directories in a volume or a host path of this node. Their paths are relative to `subpath`. */
 export type FindDatabases = (
   search: { readonly volume: VolumeReference; readonly subpath: string; readonly paths: readonly string[] },

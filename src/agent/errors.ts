@@ -34,6 +34,10 @@ export const agentError = defineErrors({
     retryable: true,
     message: ({ reason }: { reason: string }) => reason,
   },
+  'disk-not-mounted': waitingFor(
+    ({ path, disk }: { path: string; disk: string }) =>
+      `${path} is empty, because its disk is no longer mounted at ${disk}; mount it, or create any file in that directory to start without its data`,
+  ),
   'database-data-overlooked': {
     kind: 'invalid',
     message: (found: { server: string; directory: string; writer: string; path: string }) =>

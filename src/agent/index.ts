@@ -27,6 +27,7 @@ export {
   type CheckVolume,
   type DataPlane,
   type FindDatabases,
+  type FindUnmountedDisk,
   type NetworkStatus,
   noNetwork,
   type ProbeRequest,

@@ -130,6 +130,7 @@ async function start(
     checkVolume: volumes.checkVolume,
     volumesInUseAtStart: volumes.volumesInUseAtStart,
     findDatabases: volumes.findDatabases,
+    findUnmountedDisk: volumes.findUnmountedDisk,
     stopStandIns: volumes.stopStandIns,
     copies: volumes.copies,
     takesPartInStandby: () => volumes.takesPartInStandby(),

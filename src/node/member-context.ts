@@ -1,4 +1,11 @@
-import type { AnonymousVolumes, CheckVolume, FindDatabases, ProjectMounts, StopStandIns } from '../agent/index.ts';
+import type {
+  AnonymousVolumes,
+  CheckVolume,
+  FindDatabases,
+  FindUnmountedDisk,
+  ProjectMounts,
+  StopStandIns,
+} from '../agent/index.ts';
 import type { Stopwatch } from '../base/index.ts';
 import type { LeaderIo } from '../control/index.ts';
 import type { NodeCopies, VolumePool } from '../volumes/index.ts';
@@ -20,6 +27,7 @@ export interface MemberContext extends EngineContext, NodeEnvironment {
   readonly checkVolume?: CheckVolume;
   readonly volumesInUseAtStart?: ReadonlySet<string>;
   readonly findDatabases?: FindDatabases;
+  readonly findUnmountedDisk?: FindUnmountedDisk;
   readonly stopStandIns?: StopStandIns;
   readonly projectMounts?: ProjectMounts;
   readonly anonymousVolumes?: AnonymousVolumes;

@@ -1,5 +1,12 @@
 import { join } from 'node:path';
-import type { AnonymousVolumes, CheckVolume, FindDatabases, ProjectMounts, StopStandIns } from '../agent/index.ts';
+import type {
+  AnonymousVolumes,
+  CheckVolume,
+  FindDatabases,
+  FindUnmountedDisk,
+  ProjectMounts,
+  StopStandIns,
+} from '../agent/index.ts';
 import { apiError, type VolumesPort } from '../api/index.ts';
 import { messageOf, Semaphore } from '../base/index.ts';
 import { repositoryAccess, type VolumeIo } from '../control/index.ts';
@@ -71,6 +78,7 @@ export interface NodeVolumes {
   /** The volumes with a standby that tasks were using when this daemon started. */
   readonly volumesInUseAtStart: ReadonlySet<string>;
   readonly findDatabases: FindDatabases;
+  readonly findUnmountedDisk: FindUnmountedDisk;
   readonly stopStandIns: StopStandIns;
   readonly projectMounts: ProjectMounts;
   readonly anonymousVolumes: AnonymousVolumes;
@@ -217,6 +225,7 @@ export async function openNodeVolumes(
     checkVolume: (binding, signal) => host.checkForTask(binding, signal),
     volumesInUseAtStart: await findUsedVolumesWithStandby(engines, pool),
     findDatabases: findLocalDatabases,
+    findUnmountedDisk: (path, signal) => host.marks.findUnmountedDisk(path, signal),
     stopStandIns: (source) => jobs.fence(source),
     projectMounts: new TaskMounts({ engine: engines.volumes, volumes: projects, subpaths, users, log }),
     anonymousVolumes: anonymousVolumeKeeper(engines, host.copies, log),

@@ -7,6 +7,8 @@ import type { ContainerCreate, ContainerInspect, Engine } from '../../engine/ind
 import {
   allowsOverlap,
   type ContainerId,
+  dataNameOf,
+  type ExpectedVolume,
   findContestedDirectory,
   findDataServer,
   type Labels,
@@ -21,9 +23,10 @@ import {
   TASK_NAME_LABEL,
   type TaskTemplate,
   taskIdOf,
+  writtenHostPathOf,
 } from '../../model/index.ts';
 import { withDeadline } from '../deadline.ts';
-import type { FindDatabases } from '../dependencies.ts';
+import type { FindDatabases, FindUnmountedDisk } from '../dependencies.ts';
 import { agentError } from '../errors.ts';
 import { refuseOverlookedData } from './overlooked-data.ts';
 
@@ -32,6 +35,8 @@ const TIMEOUT_MS = 30_000;
 export interface DataGuardOptions {
   readonly clock: Clock;
   readonly engine: Pick<Engine, 'findImage' | 'findVolume' | 'inspectContainer' | 'listContainers'>;
+  /** Undefined if the node has no volumes. */
+  readonly findUnmountedDisk?: FindUnmountedDisk | undefined;
 }
 
 interface ContainerServer extends MountedServer {
@@ -46,6 +51,34 @@ export class DataGuard {
 
   constructor(options: DataGuardOptions) {
     this.#options = options;
+  }
+
+  /**
+   * Checks the host paths whose data the managers do not require. The docker CLI's services have such paths, because
+   * they may run on any node, as in Swarm. A node that has had their files still must not start them on a bare mount point.
+   *
+   * @param mounts Returns the mounts of the container, whose templates are expanded.
+   * @param required The data that is checked against its record instead.
+   * @throws {RucheError} A retryable error that names the disk.
+   */
+  async checkDisks(
+    template: TaskTemplate,
+    mounts: () => Promise<readonly Mount[]>,
+    required: readonly ExpectedVolume[],
+    signal: AbortSignal,
+  ): Promise<void> {
+    const { clock, findUnmountedDisk } = this.#options;
+    const spec = { Labels: labelsOf(template) };
+    const isRequired = (mount: Mount) => required.some(({ Name }) => Name === dataNameOf(mount));
+    const pathsOf = (all: readonly Mount[]) =>
+      all.filter((mount) => !isRequired(mount)).flatMap((mount) => writtenHostPathOf(spec, mount) ?? []);
+    if (findUnmountedDisk === undefined || pathsOf(template.Spec.ContainerSpec?.Mounts ?? []).length === 0) return;
+
+    for (const path of pathsOf(await mounts())) {
+      const deadline = { what: `looking for the disk of ${path}`, timeoutMs: TIMEOUT_MS, signal };
+      const disk = await withDeadline(clock, deadline, (inner) => findUnmountedDisk(path, inner));
+      if (disk !== undefined) throw agentError('disk-not-mounted', { path, disk });
+    }
   }
 
   /**

@@ -75,6 +75,31 @@ test('creates no container while a stand-in has its volume, even if the task doe
   await world.agent.stop();
 });
 
+test('a task waits for the disks of the host paths that it writes to, even without a record', async () => {
+  let isMounted = false;
+  const findUnmountedDisk = vi.fn(async (path: string) => (isMounted || path === '/srv/a' ? undefined : '/mnt'));
+  const world = new AgentWorld({ agent: { findUnmountedDisk } });
+  const DriverConfig = { Options: { type: 'none', o: 'bind', device: '/mnt/b' } };
+  const Mounts = [
+    { Type: 'bind', Source: '/srv/a', Target: '/a' },
+    { Type: 'bind', Source: '/mnt/settings', Target: '/settings', ReadOnly: true },
+    { Type: 'bind', Source: '/var/log', Target: '/logs' },
+    { Type: 'volume', Source: 'b', Target: '/b', VolumeOptions: { DriverConfig } },
+  ] as const;
+  world.manager.assign(complete(1, [task('a')], [template({ Mounts })]));
+  await world.start();
+  await world.advance(1_000);
+  expect(world.manager.statusOf('a')).toMatchObject({
+    State: 'preparing',
+    Err: expect.stringContaining('/mnt/b is empty'),
+  });
+  isMounted = true;
+  await world.advance(60_000);
+  expect(world.manager.stateOf('a')).toBe('running');
+  expect(new Set(findUnmountedDisk.mock.calls.map(([path]) => path))).toEqual(new Set(['/srv/a', '/mnt/b']));
+  await world.agent.stop();
+});
+
 test('keeps a started container running when the first inspect fails', async () => {
   const world = await worldWith(['a']);
   world.engine.failNext('inspect', engineError('engine-returned-failed', { text: 'layer not known' }));

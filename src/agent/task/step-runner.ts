@@ -280,6 +280,7 @@ export class StepRunner {
     if (target.task.Volumes?.some(({ StartsEmpty }) => StartsEmpty))
       await this.#checkVolumes(plan.create.HostConfig?.Mounts ?? [], signal);
     if (target.task.Volumes !== undefined) await this.#requireData(target.task.Volumes, signal);
+    await this.#requireDisks(target.task, template, signal);
     await this.#checkBindSources(bindSources(plan.create.HostConfig?.Mounts ?? []));
     const image = async () => images.engineReference(await this.#exactImage(template, signal));
     if (findDatabases !== undefined)
@@ -446,6 +447,7 @@ export class StepRunner {
     const deadline = { what: `starting container ${id}`, timeoutMs: START_TIMEOUT_MS, signal };
     return this.#enqueue('start', template, signal, async () => {
       if (task.Volumes !== undefined) await this.#requireData(task.Volumes.map(asCreated), signal);
+      if (template !== undefined) await this.#requireDisks(task, template, signal);
       // Secret and config files do not survive a reboot, so write them again if needed.
       if (template !== undefined && payloadFiles(template.Spec.ContainerSpec ?? {}).length > 0)
         await prepareTaskFiles(
@@ -580,6 +582,12 @@ export class StepRunner {
       if (problem === undefined || (problem === 'missing' && expected.State === 'new')) continue;
       throw agentError('volume-unavailable', { reason: describeVolumeProblem(expected.Name, 'this node', problem) });
     }
+  }
+
+  #requireDisks(task: AssignedTask, template: TaskTemplate, signal: AbortSignal): Promise<void> {
+    const { describe, guard } = this.#options;
+    const mounts = async () => planContainer(task, template, await describe(signal)).create.HostConfig?.Mounts ?? [];
+    return guard.checkDisks(template, mounts, task.Volumes ?? [], signal);
   }
 
   /** Throws if an existing volume does not fit its mount. Returns the mounts of a stack's volumes that do not exist yet. */

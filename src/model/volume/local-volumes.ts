@@ -173,6 +173,14 @@ export function potentialDataMounts(spec: ServiceSpec): readonly Mount[] {
   return dataMounts({ ...spec, Labels: { ...spec.Labels, 'ruche.volume.affinity': 'require' } });
 }
 
+/** Returns the host path to which a mount writes data, directly or through a volume that is bound to it. */
+export function writtenHostPathOf(spec: ServiceSpec, mount: Mount): string | undefined {
+  if (mount.ReadOnly || isIgnoredMount(spec, mount)) return undefined;
+  if (isDataPath(mount)) return dataNameOf(mount);
+  const { Name, Options = {} } = mount.VolumeOptions?.DriverConfig ?? {};
+  return boundPathOf(Name || 'local', Options);
+}
+
 /** Returns the name that the record of a mount has. */
 export function dataNameOf({ Source = '' }: Mount): string {
   return isHostPath(Source) ? normalPath(Source) : Source;

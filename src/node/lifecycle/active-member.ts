@@ -281,6 +281,7 @@ export class ActiveMember {
         anonymousVolumes: context.anonymousVolumes,
         checkVolume: active.#volumeCheck(),
         findDatabases: context.findDatabases,
+        findUnmountedDisk: context.findUnmountedDisk,
         stopStandIns: context.stopStandIns,
         addDevices: (create, names) => active.#monitors.devices.addTo(create, names),
         onImagePulled: (...pull) => disk.pulledImages?.record(...pull),

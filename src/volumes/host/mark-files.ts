@@ -4,6 +4,7 @@ import { hash } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { mkdir, readdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
+import { RucheError } from '../../base/index.ts';
 import { isHostPath } from '../../model/index.ts';
 import { identifyHostDirectory, isEmptyHostDirectory, statHostPath, syncDirectory } from '../../os/index.ts';
 import { isRefusedFile } from '../errors.ts';
@@ -89,5 +90,15 @@ async function findHostDirectory(engines: HostEngines, name: string, signal: Abo
   if (path === undefined) return { state: 'none' };
   const identity = await identifyHostDirectory(path);
   if (identity === undefined) return { state: (await statHostPath(path)) === undefined ? 'missing' : 'none' };
-  return { state: (await isEmptyHostDirectory(path)) ? 'empty' : 'filled', identity };
+  return { state: (await isEvidentlyEmpty(path)) ? 'empty' : 'filled', identity };
+}
+
+/** A file server can deny root a directory that the task's user may read, as NFS does with `root_squash`. */
+async function isEvidentlyEmpty(path: string): Promise<boolean> {
+  try {
+    return await isEmptyHostDirectory(path);
+  } catch (error) {
+    if (error instanceof RucheError && error.code === 'path-inaccessible') return false;
+    throw error;
+  }
 }

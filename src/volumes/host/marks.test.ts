@@ -108,3 +108,25 @@ test.each([
   expect(await problem()).toBe(expected);
   expect(await problem({ Generation: 2, State: 'unmarked' }), 'after a reset').toBeUndefined();
 });
+
+test('a host path without a record waits for its disk, until that returns or the directory gets a file', async () => {
+  const { disk, marks } = await markedNode();
+  disk.mark = undefined;
+  const missingDisk = (state: 'empty' | 'filled', identity: typeof onDisk) => {
+    disk.directory = { state, identity };
+    return marks.findUnmountedDisk('/mnt/disk', never);
+  };
+  expect(await missingDisk('empty', onRoot), 'before the first use').toBeUndefined();
+  expect(await missingDisk('empty', onDisk)).toBeUndefined();
+  expect([await missingDisk('empty', onRoot), await missingDisk('empty', onRoot)]).toEqual(['/mnt/disk', '/mnt/disk']);
+  expect(await missingDisk('filled', onDisk)).toBeUndefined();
+  expect(await missingDisk('filled', onRoot)).toBeUndefined();
+  expect(await missingDisk('empty', onRoot), 'after the user has given up the disk').toBeUndefined();
+});
+
+test('the search for a disk keeps the mark of a record', async () => {
+  const { disk, marks, problem } = await markedNode({ state: 'filled', identity: onDisk });
+  disk.directory = { state: 'filled', identity: onRoot };
+  expect(await marks.findUnmountedDisk('data', never)).toBeUndefined();
+  expect(await problem()).toBe('missing');
+});

@@ -144,11 +144,15 @@ export type FoundDirectory =
 function hasLostData(known: DirectoryIdentity | undefined, found: FoundDirectory): boolean {
   if (known === undefined || found.state === 'none') return false;
   if (found.state === 'missing') return true;
-  const { inode, createdAt, mountPoint } = found.identity;
+  const { inode, createdAt } = found.identity;
   if (inode === known.inode && createdAt === known.createdAt) return false;
+  return isUnmounted(known, found.identity) || (found.state === 'empty' && known.createdAt > 0);
+}
+
+/** Reports whether a path now leads to the file system on which the disk with its data was mounted. */
+function isUnmounted(known: DirectoryIdentity, { mountPoint }: DirectoryIdentity): boolean {
   const isAbove = mountPoint === '/' || isWithinPath(known.mountPoint, mountPoint);
-  const isUnmounted = isAbove && mountPoint !== known.mountPoint;
-  return isUnmounted || (found.state === 'empty' && known.createdAt > 0);
+  return isAbove && mountPoint !== known.mountPoint;
 }
 
 /** Handles the error of a mark that is damaged or too new, which the node's status names. It rethrows any other error. */
@@ -228,6 +232,29 @@ export class VolumeMarks {
     const current = 'identity' in directory ? { ...updated, HostDirectory: directory.identity } : updated;
     if (!equalCanonical(current, stored)) await this.#storage.write(current);
     return { generation: current.Generation };
+  }
+
+  /**
+   * Returns the mount point of the disk that had the files of a host path, if it is not mounted and the path is empty.
+   * Otherwise, it notes the present disk.
+   *
+   * This is for a path whose data the managers do not require, so no command can accept an empty one. That is why any
+   * file in the directory ends the wait.
+   */
+  async findUnmountedDisk(path: string, signal: AbortSignal): Promise<string | undefined> {
+    const found = await this.#storage.findHostDirectory?.(path, signal);
+    if (found === undefined || !('identity' in found)) return undefined;
+    const Fingerprint = await this.#storage.fingerprint(path, signal);
+    return await this.#lock.run(async () => {
+      const mark = await this.#storage.read(path);
+      const known = mark?.HostDirectory;
+      if (known !== undefined && found.state === 'empty' && isUnmounted(known, found.identity)) return known.mountPoint;
+      const hasRecord = mark !== undefined && mark.ID !== UNKNOWN_ID;
+      if (hasRecord || Fingerprint === undefined || equalCanonical(known, found.identity)) return undefined;
+      const unrecorded = { ID: UNKNOWN_ID, Name: path, Generation: 0, IsRequired: false };
+      await this.#storage.write({ ...unrecorded, Fingerprint, HostDirectory: found.identity });
+      return undefined;
+    }, signal);
   }
 
   /** Stores the result of a proof of ancestry, unless the mark has changed since. `undefined` means that the proof has succeeded. */

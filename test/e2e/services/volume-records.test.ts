@@ -267,6 +267,24 @@ describe('in a cluster', () => {
     await ruche('stack rm prune');
   });
 
+  test('a service from the docker CLI waits while the disk of its host path is not mounted', async () => {
+    const onNode = (script: string) => labOk(['exec', '--lab', swarm.lab.name, 'node2', 'sh', '-ec', script]);
+    await onNode('mkdir -p /srv/disk /srv/device; mount -t tmpfs disk /srv/device; mount --bind /srv/device /srv/disk');
+    const options =
+      '--constraint node.hostname==node2 --stop-grace-period 1s --mount type=bind,src=/srv/disk,dst=/data';
+    await docker(`service create -d --no-resolve-image --name files ${options} busybox sleep 86400`);
+    await runningTask('files');
+    await inside('files', 'echo photo > /data/photo');
+
+    await onNode('umount /srv/disk');
+    await docker('service update -d --force files');
+    await waitForError('files', 'its disk is no longer mounted at /srv/disk');
+    await onNode('mount --bind /srv/device /srv/disk');
+    await runningTask('files');
+    expect(await inside('files', 'cat /data/photo')).toBe('photo');
+    await docker('service rm files');
+  });
+
   test('an external volume is looked up on the nodes', async () => {
     const external = { external: true, name: 'orders' };
     await expect(deploy('ext', 'db', {}, external)).rejects.toThrow('the external volume orders is on no node');
