@@ -132,6 +132,7 @@ export { type RepositoryAccess, repositoryAccess } from './data/backups/state.ts
 export {
   approvalOf,
   chooseCopy,
+  describeFileCopies,
   describeReturn,
   type FailoverObstacle,
   findDepartureObstacle,

@@ -100,15 +100,23 @@ async function connect(session: SshSession, node: Node): Promise<Machine> {
 async function predictDrain({ cluster, node }: Step): Promise<WhatIf> {
   const prediction = await fetchApi(cluster, v1('GET /what-if', { query: { drain: [node.ID] } }));
   const effects = await fetchApi(cluster, v1('GET /nodes/{id}/drain-preview', { id: node.ID }));
-  const names = effects
-    .filter(({ Outcome }) => Outcome === 'moves-without-data')
-    .map(({ ServiceID }) => prediction.Services.find(({ ID }) => ID === ServiceID)?.Name ?? ServiceID)
-    .filter((name) => !isInPreview(name));
-  const [first] = names;
+  const serviceName = (id: string) => prediction.Services.find(({ ID }) => ID === id)?.Name ?? id;
+  const losses = effects.filter(
+    ({ Outcome, ServiceID }) => Outcome === 'moves-without-data' && !isInPreview(serviceName(ServiceID)),
+  );
+  const [first] = losses;
   if (first === undefined) return prediction;
+
+  const withVolumes = prediction.Risks.filter(({ Kind }) => Kind === 'data').map(({ ServiceID }) => ServiceID);
+  const names = losses
+    .filter(({ ServiceID }) => withVolumes.includes(ServiceID))
+    .map(({ ServiceID }) => serviceName(ServiceID));
+  const [Service] = names;
+  if (Service === undefined)
+    throw machineError(nameOf(node), `${serviceName(first.ServiceID)} cannot move: ${first.Reason}`);
   throw machineError(
     nameOf(node),
-    `${formatList(names)} would start elsewhere with empty volumes; to make a service wait for its data, run: ${commandOf({ Kind: 'require-affinity', Service: first })}`,
+    `${formatList(names)} would start elsewhere with empty volumes; to make a service wait for its data, run: ${commandOf({ Kind: 'require-affinity', Service })}`,
   );
 }
 

@@ -4,7 +4,7 @@ import { type AccessApi, startAccessApi } from '../../../../test/support/access.
 import { gateOnly } from '../../../../test/support/skip.ts';
 import { cluster, initialMetadata, put, write } from '../../../../test/support/store/fixtures.ts';
 import { resilienceSchema, whatIfSchema } from '../../../contract/index.ts';
-import { cloneId, findViolation } from '../../../model/index.ts';
+import { cloneId, findViolation, WRITABLE_FILES_LABEL } from '../../../model/index.ts';
 import type { Change } from '../../../store/index.ts';
 
 async function serve(nodes: number, replicas: number, spec = {}, changes: Change[] = []) {
@@ -68,6 +68,14 @@ test('combines a drain with scaling', async () => {
     { Before: 2, After: 5, Moved: 1, Started: 3, Destinations: [{ ID: 'node2', Tasks: 4 }] },
   ]);
   expect((await get('nodes/node1/drain-preview')).body).toMatchObject([{ Tasks: 1, Outcome: 'moves' }]);
+});
+
+test('the preview of a drain names the single files whose writes would be lost', async () => {
+  const Labels = { [WRITABLE_FILES_LABEL]: '/app/settings.json' };
+  const get = await serve(2, 2, { TaskTemplate: { ContainerSpec: { Image: 'web', Labels } } });
+  expect((await get('nodes/node1/drain-preview')).body).toMatchObject([
+    { Outcome: 'moves-without-data', Reason: expect.stringContaining('written to /app/settings.json') },
+  ]);
 });
 
 test('scales an autoscaled service within its bounds', async () => {

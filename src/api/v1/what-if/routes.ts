@@ -1,6 +1,13 @@
 import { Semaphore } from '../../../base/index.ts';
 import type { DomainForecast, DrainEffect, Resilience, WhatIf } from '../../../contract/index.ts';
-import { Forecast, type ReplicaOutcome, type Scenario, updateSpec, visibleView } from '../../../control/index.ts';
+import {
+  describeFileCopies,
+  Forecast,
+  type ReplicaOutcome,
+  type Scenario,
+  updateSpec,
+  visibleView,
+} from '../../../control/index.ts';
 import {
   autoscalePolicy,
   isJob,
@@ -145,13 +152,18 @@ function drainEffects({ services, relocations }: PredictionWithStandbys): readon
   };
   return services.flatMap(({ service, replicas }) => {
     const running = replicas.filter(({ from }) => from !== undefined);
-    return Array.from(Map.groupBy(running, outcomeOf), ([Outcome, group]) => ({
-      ServiceID: service.ID,
-      Tasks: group.length,
-      Outcome,
-      ...(group.every(({ usesStandby }) => usesStandby) && { UsesStandby: true }),
-      Reason: drainReason(group[0], relocationsOf(relocations, service)),
-    }));
+    const lostFiles = describeFileCopies(service);
+    return Array.from(Map.groupBy(running, outcomeOf), ([Outcome, group]): DrainEffect => {
+      const tasks = { ServiceID: service.ID, Tasks: group.length };
+      if (Outcome === 'moves' && lostFiles !== undefined)
+        return { ...tasks, Outcome: 'moves-without-data', Reason: `it ${lostFiles}` };
+      return {
+        ...tasks,
+        Outcome,
+        ...(group.every(({ usesStandby }) => usesStandby) && { UsesStandby: true }),
+        Reason: drainReason(group[0], relocationsOf(relocations, service)),
+      };
+    });
   });
 }
 

@@ -15,19 +15,24 @@ import {
 } from '../../../model/index.ts';
 import { impossible } from './errors.ts';
 
+/** Says what a service loses with its tasks, and how to prevent that. Returns `undefined` if it has no such file. */
+export function describeFileCopies({ Spec }: Service): string | undefined {
+  const copies = writableFilePaths(Spec.TaskTemplate?.ContainerSpec?.Labels);
+  const paths = copies.filter((path) => !isScratchFile(Spec, path));
+  if (paths.length === 0) return undefined;
+  return `would lose what it has written to ${formatList(paths)}, because version 0.6 has deployed it; save that with "${COMMAND.cp}" and deploy the project again, or list those paths in the label ruche.volume.ignore`;
+}
+
 /**
- * Refuses a move that would undo the writes to such files. A drain and a failover do not ask, because they must not be blocked.
+ * Refuses a move that would undo the writes to such files. The managers must not block a drain or a failover, so the
+ * preview of a drain names the loss instead.
  *
  * @throws {RucheError} `volume-operation-impossible`
  */
 export function rejectFileCopies(services: readonly Service[]): void {
   for (const service of services) {
-    const copies = writableFilePaths(service.Spec.TaskTemplate?.ContainerSpec?.Labels);
-    const paths = copies.filter((path) => !isScratchFile(service.Spec, path));
-    if (paths.length > 0)
-      throw impossible(
-        `${nameOf('service', service)} would lose what it has written to ${formatList(paths)}, because version 0.6 has deployed it; save that with "${COMMAND.cp}" and deploy the project again, or list those paths in the label ruche.volume.ignore`,
-      );
+    const loss = describeFileCopies(service);
+    if (loss !== undefined) throw impossible(`${nameOf('service', service)} ${loss}`);
   }
 }
 

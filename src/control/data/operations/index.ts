@@ -16,7 +16,7 @@ export {
   planFailover,
   planManualFailover,
 } from './failover-plan.ts';
-export { rejectFileCopies } from './file-copies.ts';
+export { describeFileCopies, rejectFileCopies } from './file-copies.ts';
 export { findPasswordConflict } from './foreign-passwords.ts';
 export { handoverProgress } from './handover.ts';
 export { planImport } from './import-plan.ts';
