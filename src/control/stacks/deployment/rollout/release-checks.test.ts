@@ -193,6 +193,15 @@ test('a task that fails its check does not become ready when its service changes
   expect(releaseCheckOf(world.view, held)).toEqual({ IsSuperseded: true });
 });
 
+test('a server that requests wait for must listen first, even if no release has replaced it', () => {
+  const world = running(service('db', 'db:1', STOP_FIRST));
+  const [task = expect.unreachable()] = world.tasks(world.named('db').ID);
+  const starting = { ...task, Status: { ...task.Status, State: 'starting' } } as const;
+  const checkOf = (IsPlanned: true | undefined) =>
+    releaseCheckOf(world.view, { ...starting, Internal: { ...task.Internal, IsPlanned } } as typeof task);
+  expect([checkOf(true), checkOf(undefined)]).toEqual([{ Listener: 'briefly' }, undefined]);
+});
+
 test('the routes are judged after all services are updated', () => {
   const stack = (version: number) => [
     web(`web:${version}`),
