@@ -2,7 +2,7 @@
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { fetchApi } from '../../../src/client/index.ts';
 import { hostPaths } from '../../../src/lab/index.ts';
 import { apiCall } from '../../support/api-call.ts';
@@ -268,18 +268,20 @@ describe('in a cluster', () => {
   });
 
   test('a service from the docker CLI waits while the disk of its host path is not mounted', async () => {
-    const onNode = (script: string) => labOk(['exec', '--lab', swarm.lab.name, 'node2', 'sh', '-ec', script]);
-    await onNode('mkdir -p /srv/disk /srv/device; mount -t tmpfs disk /srv/device; mount --bind /srv/device /srv/disk');
-    const options =
-      '--constraint node.hostname==node2 --stop-grace-period 1s --mount type=bind,src=/srv/disk,dst=/data';
+    const [disk, device] = [join(directory, 'disk'), join(directory, 'device')];
+    const mountDisk = () => succeed('mount', ['--bind', device, disk]);
+    await shell('mkdir "$@"', disk, device);
+    await mountDisk();
+    onTestFinished(() => shell('! mountpoint -q "$1" || umount --lazy "$1"', disk).then(() => undefined));
+    const options = `--constraint node.hostname==node2 --stop-grace-period 1s --mount type=bind,src=${disk},dst=/data`;
     await docker(`service create -d --no-resolve-image --name files ${options} busybox sleep 86400`);
     await runningTask('files');
     await inside('files', 'echo photo > /data/photo');
 
-    await onNode('umount /srv/disk');
+    await succeed('umount', ['--lazy', disk]);
     await docker('service update -d --force files');
-    await waitForError('files', 'its disk is no longer mounted at /srv/disk');
-    await onNode('mount --bind /srv/device /srv/disk');
+    await waitForError('files', `its disk is no longer mounted at ${disk}`);
+    await mountDisk();
     await runningTask('files');
     expect(await inside('files', 'cat /data/photo')).toBe('photo');
     await docker('service rm files');
