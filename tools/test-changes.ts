@@ -18,6 +18,7 @@ const AFFECTED_SUITES: ReadonlyArray<readonly [file: RegExp, suites: RegExp]> = 
   // The end-to-end tests of faults use the simulator's check of linearizability.
   [/^test\/sim\/history\//, /^(unit|sim-.*|chaos|game-day)$/],
   [/^test\/sim\//, /^(unit|sim-.*)$/],
+  [/^test\/explorer\//, /^unit$/],
   [/^packaging\/|^CHANGELOG\.md$/, /^(unit|install|daemon|demos)$/],
   // Tests run the commands of the guides and the examples.
   [

@@ -40,3 +40,15 @@ jobs:
           name: test-logs-${{ matrix.shard }}
           path: dist/test-logs
           if-no-files-found: ignore
+
+  explore:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    strategy:
+      fail-fast: false
+      matrix:
+        cluster: [--simulated, --store busybox, --store postgres]
+    steps:
+      - uses: actions/checkout@v5
+      # Each night has seeds of its own.
+      - run: .devcontainer/run npm run explore -- ${{ matrix.cluster }} --seed ${{ github.run_number }}00000 --duration 1h

@@ -47,7 +47,6 @@ import { simulatedStandbyTransport } from './standby.ts';
 const MAX_LATENCY_MS = 500;
 /** The trash keeps a copy for 100 seconds instead of seven days, so that some expire within a run. */
 export const SIMULATED_TRASH_MS = 100_000;
-const TRASH_SCALE = TRASH_MS / SIMULATED_TRASH_MS;
 
 /** Runs some work on a node. The request or the response is lost if the node is unreachable at that time. */
 type Call = <T>(nodeId: NodeId, signal: AbortSignal, work: (host: Host) => T | Promise<T>) => Promise<T>;
@@ -85,6 +84,8 @@ export class ClusterData {
   isStoreOlder = false;
   /** The standbys' copies that such a state lists although their nodes had released them, by `copyKey`. */
   readonly releasedCopies = new Set<string>();
+  /** How long the trash keeps a copy. */
+  trashMs = SIMULATED_TRASH_MS;
   /** The I/O of each manager that has started, for the requests of nodes. */
   readonly ioOfManager = new WeakMap<Manager, VolumeIo>();
   /** Returns the host of a node if its daemon runs and can be reached. */
@@ -164,7 +165,9 @@ export class ClusterData {
     const copyTransport: CopyTransport = {
       listCopyRecords: (nodeId, signal) => call(nodeId, signal, ({ data }) => data.copies.listRecordIds()),
       reviewCopies: (nodeId, review, signal) =>
-        call(nodeId, signal, ({ data }) => data.copies.review({ ...review, now: review.now * TRASH_SCALE }, signal)),
+        call(nodeId, signal, ({ data }) =>
+          data.copies.review({ ...review, now: review.now * (TRASH_MS / this.trashMs) }, signal),
+        ),
     };
     const stackVolumes: VolumeIo['stackVolumes'] = {
       list: (nodeId, _withSizes, signal) => call(nodeId, signal, ({ data }) => data.listVolumes()),

@@ -323,6 +323,7 @@ export class Daemon {
       transport: this.#transport,
       network: host.loadBalancers.createAgentNetwork(process, random, (records) => {
         host.endpointRecords = records;
+        if (host.installed !== undefined) this.#agent?.checkDescription();
       }),
       onClusterInfo: (info) => this.#onClusterInfo(info),
       onRemoved,
@@ -341,6 +342,7 @@ export class Daemon {
             ...(PoolHealth && { PoolHealth }),
             ...trash,
             ...shutdown,
+            ...host.installed?.software.describe(host),
           },
         };
       },

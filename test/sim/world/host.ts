@@ -1,7 +1,10 @@
+import type { ProbeRequest, ProbeResult } from '../../../src/agent/index.ts';
 import type { Instant, Random } from '../../../src/base/index.ts';
-import type { ContainerEvent } from '../../../src/engine/index.ts';
+import type { LeaderIo } from '../../../src/control/index.ts';
+import type { ContainerCreate, ContainerEvent } from '../../../src/engine/index.ts';
 import {
   type EndpointRecord,
+  type NodeDescription,
   type NodeId,
   type NodeRole,
   type RucheVersion,
@@ -12,7 +15,7 @@ import {
 import type { HostState, RemoteManager } from '../../../src/rpc/index.ts';
 import type { SyncPoint } from '../../../src/wal/index.ts';
 import { MemoryTaskFiles } from '../../support/agent/memory-task-files.ts';
-import { SimulatedEngine } from '../../support/engine/simulated/index.ts';
+import { type ContainerBehavior, SimulatedEngine } from '../../support/engine/simulated/index.ts';
 import { SimulatedDisk } from '../../support/wal/simulated/index.ts';
 import { createClock, type Micros, Process, type Timeline, WALL_START } from '../virtual/index.ts';
 import { WRONG_CONTENT } from '../workload/secrets.ts';
@@ -40,6 +43,14 @@ export interface HostOptions {
   readonly count: (name: string) => void;
 }
 
+/** Takes the place of the simulator's own images, whose behavior is random. */
+export interface HostSoftware {
+  behaviorOf(create: ContainerCreate): ContainerBehavior;
+  probe(request: ProbeRequest): ProbeResult;
+  /** Returns what the node reports about its network and its proxy. */
+  describe(host: Host): NodeDescription['Internal'];
+}
+
 /** A backup of the cluster state, exported by a manager. */
 export interface Backup {
   readonly index: number;
@@ -57,6 +68,8 @@ export class Host {
   isManager: boolean;
   /** Set once the host has become a new node that has the volumes of its former one. */
   hasRejoined = false;
+  /** Set by the explorer, whose containers and outside servers fail only when its user makes them. */
+  installed: { readonly software: HostSoftware; readonly leaderIo: Partial<LeaderIo> } | undefined;
   /** The installed version of Ruche. */
   version: RucheVersion;
   /** A pending force-new-cluster, from a backup or from the existing WAL. Cleared when the manager has started. */
@@ -129,6 +142,7 @@ export class Host {
       const engine = new SimulatedEngine({
         clock,
         behaviorFor: (create, container) => {
+          if (this.installed !== undefined) return this.installed.software.behaviorOf(create);
           const taskId = taskIdOf(create.Labels ?? {});
           const files = (taskId && this.files.filesByTask.get(taskId)) || [];
           const isBroken = files.some(({ bytes }) => Buffer.from(bytes).toString() === WRONG_CONTENT);

@@ -31,6 +31,7 @@ export function simulatedJobs(
   environment: JobEnvironment,
   volumes: VolumeIo,
   waitForNetworks: LeaderIo['waitForNetworks'],
+  replacements: Partial<LeaderIo> = {},
 ): readonly LeaderJob[] {
   const issued = (host: string, validityMs: number) => {
     const expiresAt = wallTime(environment.clock) + validityMs;
@@ -76,6 +77,7 @@ export function simulatedJobs(
       ),
     readUsage: (nodes, signal) =>
       simulatedCall(environment, signal, () => new Map(nodes.map((node) => [node, simulatedUsage(environment)]))),
+    ...replacements,
   };
   // The real reader leaves out a silent node, and a scripted clone must not end at random.
   const withoutSamples = createLeaderJobs({ ...io, readUsage: async () => new Map() });

@@ -59,7 +59,12 @@ export class SimulatedComponent implements RunningComponent {
     await this.#startRaft(raftEnd);
     const jobEnvironment = { nodeId: host.nodeId, clock, random };
     const volumeIo = this.#options.data.leaderIo(jobEnvironment, () => this.manager, seams);
-    const jobs = simulatedJobs(jobEnvironment, volumeIo, (ids, signal) => this.manager.waitForNetworks(ids, signal));
+    const jobs = simulatedJobs(
+      jobEnvironment,
+      volumeIo,
+      (ids, signal) => this.manager.waitForNetworks(ids, signal),
+      host.installed?.leaderIo,
+    );
     const manager = await startManager({
       nodeId: host.nodeId,
       runs: host.version,

@@ -10,7 +10,9 @@ const ALL_PORTS = Array.from({ length: 65_535 }, (_, index) => index + 1);
 /** Creates a prober whose probes succeed, unless a fault has made their task unready. */
 export function simulatedProber(host: Host, now: () => number): Prober {
   return {
-    probe: ({ taskId, target }) => {
+    probe: (request) => {
+      if (host.installed !== undefined) return Promise.resolve(host.installed.software.probe(request));
+      const { taskId, target } = request;
       const isBusy = now() < (host.unreadyUntil.get(taskId) ?? 0);
       const result: ProbeResult = isBusy
         ? { outcome: 'failure', message: 'busy' }

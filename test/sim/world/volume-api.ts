@@ -67,7 +67,7 @@ export function openVolumeApi(world: World, { manager, process }: Server, random
   return { handlers: handlersOf(ports), clock, request };
 }
 
-function simulatedVolumesPort(world: World, clock: Clock, random: Random) {
+export function simulatedVolumesPort(world: World, clock: Clock, random: Random) {
   const connect = async (nodeId: NodeId, signal: AbortSignal) => {
     await sleep(clock, 1 + random.below(MAX_LATENCY_MS), signal);
     const host = world.data.reach(nodeId);

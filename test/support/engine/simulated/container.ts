@@ -25,6 +25,8 @@ export interface ContainerBehavior {
   readonly unhealthyAfterMs?: number;
   /** Makes the container look like a database, which exposes a port and has a volume. */
   readonly isDatabase?: boolean;
+  /** Further fields for `inspect`. */
+  readonly inspected?: { readonly Mounts: ContainerInspect['Mounts']; readonly Config: object };
   /** Lines that the container writes to stdout when it starts. */
   readonly output?: readonly string[];
 }
@@ -95,7 +97,9 @@ export class SimulatedContainer {
         Tty: this.create.Tty ?? false,
         ...(this.create.Healthcheck === undefined ? {} : { Healthcheck: this.create.Healthcheck }),
         ...(this.behavior.isDatabase && { ExposedPorts: { '5432/tcp': {} } }),
+        ...this.behavior.inspected?.Config,
       },
+      ...(this.behavior.inspected?.Mounts && { Mounts: this.behavior.inspected.Mounts }),
       ...(this.behavior.isDatabase && { Mounts: [{ Type: 'volume', RW: true }] }),
     };
   }
