@@ -32,6 +32,7 @@ const SLOW_MARKER = '// @slow';
  */
 const LONG_SIMULATION_FILES: readonly string[] = [
   'src/raft/mutation.test.ts',
+  'test/explorer/pairs.test.ts',
   'test/sim/cli/soak.test.ts',
   'test/sim/clones.test.ts',
   'test/sim/database-upgrade.test.ts',
