@@ -126,6 +126,13 @@ export interface VolumesPort {
   findRecentListing(access: RepositoryAccess, ids: readonly string[]): readonly BackupSnapshot[] | undefined;
   /** Reports whether the snapshot of a project directory says which of the project's files it has. */
   listsProjectFiles(access: RepositoryAccess, snapshot: BackupSnapshot, signal: AbortSignal): Promise<boolean>;
+  /** Streams a tar archive of a state of a continuous backup, which the node receives first. */
+  readChainState(
+    access: RepositoryAccess,
+    snapshot: BackupSnapshot,
+    nodeId: NodeId,
+    signal: AbortSignal,
+  ): AsyncIterable<Uint8Array>;
   readSnapshot(
     access: RepositoryAccess,
     snapshot: Pick<BackupSnapshot, 'ID' | 'Path' | 'SizeBytes'>,

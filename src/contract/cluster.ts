@@ -568,6 +568,16 @@ export const statusSchema = named('ClusterStatus', {
   }),
   Rollouts: list(serviceSummary, 'The services with an update or rollback that is in progress or paused.'),
   Standbys: optional(list(standbySummarySchema)),
+  Backups: optional(
+    list(
+      Type.Object({
+        Service: text(),
+        Schedule: text(),
+        AgeMs: optional(integer('The writes of this long would be lost with all servers. Without it, all data would.')),
+      }),
+      'The services with scheduled or continuous backups.',
+    ),
+  ),
   Failovers: optional(
     list(
       named('FailoverProgress', {

@@ -146,7 +146,7 @@ const backupStatusSchema = Type.Object(
     ServiceID: Type.Optional(text('It is absent for the backups of the cluster state.')),
     Name: Type.String(),
     Stack: Type.Optional(Type.String()),
-    Schedule: Type.Optional(Type.String()),
+    Schedule: Type.Optional(text('A cron expression, or the interval of a continuous backup.')),
     SavedWith: Type.Optional(
       Type.Array(text('Another service whose volumes each backup saves as of the same instant.')),
     ),
@@ -157,6 +157,7 @@ const backupStatusSchema = Type.Object(
     Problem: Type.Optional(Type.String()),
     Warnings: Type.Optional(Type.Array(text('Why the last backup may be incomplete or unreadable.'))),
     SucceededAt: Type.Optional(time('When the last complete backup started.')),
+    SavedUntil: Type.Optional(time('The repository has every write from before this time.')),
     NextAt: Type.Optional(time('When the next scheduled attempt or retry starts.')),
     PendingRequest: Type.Optional(text('The ID of a requested backup that has not ended.')),
     ServedRequest: Type.Optional(text('The ID of the last requested backup that has ended.')),
@@ -213,6 +214,12 @@ const snapshotsSchema = Type.Array(
       Path: text("The snapshot's only file."),
       SizeBytes: Type.Integer(),
       Problem: Type.Optional(text('Why it cannot be restored: its tags are damaged, or are from a newer version.')),
+      Chain: Type.Optional(
+        Type.Object(
+          { Revision: Type.Optional(Type.Integer({ description: 'The newest revision that its stack had.' })) },
+          { description: 'It is set for a state of a continuous backup. SizeBytes is then an upper bound.' },
+        ),
+      ),
       Local: Type.Optional(
         Type.Object(
           {

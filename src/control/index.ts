@@ -114,6 +114,7 @@ export {
   isLockAbandoned,
   type MaintenanceIo,
   type MaintenanceResult,
+  maintainerRelease,
   maintainerUpdate,
   missingSnapshotsUpdate,
   NO_BUILT_IN_DUMP,
@@ -129,6 +130,24 @@ export {
   withDump,
 } from './data/backups/index.ts';
 export { type RepositoryAccess, repositoryAccess } from './data/backups/state.ts';
+export {
+  type ChainExpiry,
+  type ChainIo,
+  type ChainPlan,
+  chainMembersOf,
+  chooseParents,
+  continuousWriters,
+  findChain,
+  findTip,
+  HOUR_MS,
+  type IntervalResult,
+  intervalOfChain,
+  isThrottled,
+  type LinkParent,
+  mayExpireLinks,
+  planChain,
+  type StoredLink,
+} from './data/chains/index.ts';
 export {
   approvalOf,
   chooseCopy,

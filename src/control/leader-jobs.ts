@@ -5,6 +5,7 @@ import type { RunCredentialHelper } from './cluster/image-catalog/registry-login
 import type { ReadFindings } from './cluster/notifications/check-job.ts';
 import { deliveryJob, problemCheckJob, type SendDelivery } from './cluster/notifications/index.ts';
 import { type BackupIo, backupJob, type MaintenanceIo, maintenanceJob } from './data/backups/index.ts';
+import { type ChainIo, chainJobs } from './data/chains/index.ts';
 import {
   type SendHolders,
   snapshotHoldJob,
@@ -71,6 +72,7 @@ export interface VolumeIo {
   /** A node can become the leader while it still opens, so the jobs wait for this. */
   readonly ready: Promise<void>;
   readonly backups: BackupIo & MaintenanceIo;
+  readonly chains: ChainIo;
   readonly operations: VolumeOperationIo;
   readonly checks: VolumeCheckIo;
   readonly takeSnapshots: TakeSnapshots;
@@ -118,6 +120,7 @@ function volumeJobs(
   {
     ready,
     backups,
+    chains,
     operations,
     checks,
     takeSnapshots,
@@ -134,6 +137,7 @@ function volumeJobs(
   const jobs: LeaderJob[] = [
     backupJob(backups),
     maintenanceJob(backups),
+    ...chainJobs(chains),
     volumeOperationJob(operations),
     volumeCheckJob(checks),
     snapshotJob(takeSnapshots),

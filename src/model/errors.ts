@@ -223,6 +223,10 @@ export const modelError = defineErrors({
     ({ label }: { label: string }) =>
       `the label ${label} needs a named, writable local volume: host paths, network volumes and the volumes of plugins cannot have snapshots`,
   ),
+  'interval-without-snapshots': invalidArgument(
+    () =>
+      'a continuous backup needs snapshots, which are turned off: remove that setting, or use a schedule such as "@daily"',
+  ),
   'standby-impossible': invalidArgument(
     ({ obstacle }: { obstacle: string }) =>
       `the label ruche.volume.standby does not work with a service that ${obstacle}`,

@@ -9,7 +9,7 @@ import type {
 } from '../agent/index.ts';
 import { apiError, type VolumesPort } from '../api/index.ts';
 import { messageOf, Semaphore } from '../base/index.ts';
-import { repositoryAccess, type VolumeIo } from '../control/index.ts';
+import { HOUR_MS, repositoryAccess, type VolumeIo } from '../control/index.ts';
 import { readFiniteCeilings, SUBPATHS_SUFFIX } from '../engine/index.ts';
 import { isStandbyHolder, type Node, VOLUME_NAME } from '../model/index.ts';
 import type { ReclaimSpace } from '../os/index.ts';
@@ -17,8 +17,10 @@ import { type HostState, PROBE_PORT, probeTasks } from '../rpc/index.ts';
 import {
   anonymousVolumeKeeper,
   BackupRunner,
+  ChainRunner,
   type Downloads,
   dumpStopped,
+  exportChain,
   exportVolume,
   FetchedLayers,
   fetchForTask,
@@ -37,6 +39,7 @@ import {
   parseDatabases,
   prepareTask,
   RecentListing,
+  RepositoryLock,
   Restic,
   type RunOperation,
   resultOf,
@@ -202,10 +205,12 @@ export async function openNodeVolumes(
     manager,
     transport,
     restic,
+    random,
+    lock: new RepositoryLock({ clock, manager, selfId, restic }),
     exportImage,
     exportCluster: backupPort({ manager }, wall, random),
   };
-  const backups = new BackupRunner({ ...options, selfId });
+  const backups = new BackupRunner(options);
   const runner = new StandbyRunner(options);
   const monitor = new StandbyMonitor(clock, transport);
 
@@ -289,12 +294,15 @@ export async function openNodeVolumes(
         return listed;
       },
       findRecentListing: (access, ids) => recentListing.find(access.Location, ids),
-      listsProjectFiles: (access, snapshot, signal) => hasArchivedState(restic.read(access, snapshot, signal)),
+      listsProjectFiles: async (access, snapshot, signal) =>
+        snapshot.Chain !== undefined || (await hasArchivedState(restic.read(access, snapshot, signal))),
+      readChainState: (...request) => exportChain(options, ...request),
       readSnapshot: (access, snapshot, signal) => restic.read(access, snapshot, signal),
     },
     leaderIo: {
       ready: attached.promise,
       backups,
+      chains: new ChainRunner({ ...options, hourMs: HOUR_MS }),
       operations: {
         ...operationRunner(options),
         ...standbySteps({ ...options, runner, probeHost }),

@@ -15,6 +15,7 @@ import {
   volumeRecordProblems,
 } from '../control/index.ts';
 import {
+  backupIntervalOf,
   type ClusterProblem,
   changesNode,
   clockOffsetMs,
@@ -22,6 +23,7 @@ import {
   describeVolumes,
   hasInheritedDump,
   hasOperationEnded,
+  isHostPath,
   isImplausiblySmall,
   loadCommandOf,
   type NodeId,
@@ -30,6 +32,7 @@ import {
   type Permissions,
   rebuildsVolumes,
   type SavedSnapshot,
+  type Service,
   snapshotMounts,
   subjectOfOperation,
   targetsWithoutBackup,
@@ -38,6 +41,7 @@ import {
 } from '../model/index.ts';
 import { stackCountsFor, type View } from '../store/index.ts';
 import { drillProblems } from './clones.ts';
+import { chainExpiryProblems, confirmedAtOf, findChainTrouble, throttlingNotes } from './continuous-backups.ts';
 import { recoveryProblems } from './recovery.ts';
 
 const DAMAGE = `the backup repository is damaged, so old and new snapshots may be unreadable; run: ${commandOf({ Kind: 'repair-backups' })}`;
@@ -62,15 +66,18 @@ export function describeBackups(view: View, state: BackupState, now: Instant): B
   const Warnings = [...doubts, findRepository(view)?.Internal.Damage && DAMAGE].filter((text) => text !== undefined);
   const peers = service === undefined ? [] : backupGroupOf(view, service).filter(({ ID }) => ID !== service.ID);
   const zone = schedule === undefined || schedule.timeZone === 'UTC' ? '' : `CRON_TZ=${schedule.timeZone} `;
+  const interval = service && backupIntervalOf(service.Spec) && service.Spec.Labels?.['ruche.backup.schedule'];
+  const savedUntil = savedUntilOf(view, state);
   return {
     ...(service && { ServiceID: service.ID }),
     Name,
     ...(Warnings.length > 0 && { Warnings }),
     ...(Stack !== undefined && { Stack }),
-    ...(schedule && { Schedule: zone + schedule.expression }),
+    ...(schedule && { Schedule: interval || zone + schedule.expression }),
     ...(peers.length > 0 && { SavedWith: peers.map((peer) => nameOf('service', peer)).sort() }),
     ...healthOf(view, state, now, timeOf),
     ...(record?.SucceededAt !== undefined && { SucceededAt: timeOf(record.SucceededAt) }),
+    ...(savedUntil !== undefined && { SavedUntil: timeOf(savedUntil) }),
     ...(dueAt !== undefined && { NextAt: timeOf(dueAt) }),
     ...(pendingRequest && { PendingRequest: pendingRequest.ID, ProgressBytes: record?.ProgressBytes ?? 0 }),
     ...(record?.Attempt?.RequestID !== undefined && { ServedRequest: record.Attempt.RequestID }),
@@ -86,6 +93,38 @@ export function describeBackups(view: View, state: BackupState, now: Instant): B
   };
 }
 
+/** Returns the store time up to which the repository has every write of a subject. */
+function savedUntilOf(view: View, { service, record }: BackupState): Instant | undefined {
+  const lastBackupAt = record?.SucceededAt;
+  if (service === undefined || backupIntervalOf(service.Spec) === undefined) return lastBackupAt;
+  // A volume that the service ignores for snapshots is only in the archives.
+  const volumes = [...view.find('volumeRecord', 'service', service.ID)].filter(({ Name }) => !isHostPath(Name));
+  const times = volumes.flatMap((volume) => confirmedAtOf(view, volume) ?? lastBackupAt ?? []);
+  if (times.length === 0 || times.length < volumes.length) return lastBackupAt;
+  return Math.max(Math.min(...times), lastBackupAt ?? 0);
+}
+
+/** Returns how many milliseconds of a service's writes its backups lack, or `undefined` if it has none. */
+export function backupAgeOf(view: View, { ID }: Service, now: Instant): number | undefined {
+  const state = backupStateOf(view, ID);
+  const savedUntil = state && savedUntilOf(view, state);
+  return savedUntil === undefined ? undefined : Math.max(0, Math.round(now - savedUntil));
+}
+
+/** Lists what the loss of all servers would cost each service with a schedule. */
+export function backupAges(
+  view: View,
+  now: Instant,
+  permissions: Permissions | undefined,
+): NonNullable<ClusterStatus['Backups']> {
+  return backupStatuses(view, now, permissions).flatMap(({ ServiceID = '', Name, Schedule }) => {
+    const service = view.get('service', ServiceID);
+    if (service === undefined || Schedule === undefined) return [];
+    const AgeMs = backupAgeOf(view, service, now);
+    return { Service: Name, Schedule, ...(AgeMs !== undefined && { AgeMs }) };
+  });
+}
+
 /** Returns the newest snapshot of a volume in the current repository. It follows the data through renames and moves, but not a reset. */
 export function lastBackupOf(view: View, nodeId: NodeId, name: string): LastBackup | undefined {
   const location = findRepository(view)?.Spec.Location;
@@ -99,7 +138,10 @@ export function lastBackupOf(view: View, nodeId: NodeId, name: string): LastBack
     [...view.list('backupRecord')]
       .flatMap(({ Spec }) => (Spec.Location === location ? Spec.Snapshots.filter(isOfVolume) : []))
       .sort((a, b) => b.At - a.At)[0];
-  const newest = volume?.LastBackup?.Location === location ? volume?.LastBackup : searchServices();
+  const saved = volume?.LastBackup?.Location === location ? volume?.LastBackup : searchServices();
+  const confirmedAt = volume && confirmedAtOf(view, volume);
+  const isChainNewer = confirmedAt !== undefined && confirmedAt > (saved?.At ?? 0);
+  const newest = isChainNewer ? ({ At: confirmedAt, Kind: 'files' } as const) : saved;
   return newest && { Time: timestamp(Math.round(newest.At + clockOffsetMs(view))), Kind: newest.Kind };
 }
 
@@ -170,16 +212,18 @@ function healthOf(
   now: Instant,
   timeOf: (instant: Instant) => string,
 ): Pick<BackupStatus, 'State' | 'Problem'> {
-  const { schedule, record, dueAt, overdueAt } = state;
+  const { service, schedule, record, dueAt, overdueAt } = state;
   if (schedule !== undefined && findRepository(view) === undefined)
     return {
       State: 'no-repository',
       Problem: `the cluster has no backup repository; run: ${commandOf({ Kind: 'set-repository' })}`,
     };
+  const trouble = service && schedule && findChainTrouble(view, service, now);
+  if (trouble !== undefined) return trouble;
   if (record?.Attempt?.Error !== undefined) return { State: 'failed', Problem: record.Attempt.Error };
   if (dueAt !== undefined && overdueAt !== undefined && now > overdueAt)
     return { State: 'overdue', Problem: `it was due at ${timeOf(dueAt)} and has not ended` };
-  const isComplete = record?.SucceededAt !== undefined && findUnsavedVolumes(view, state).length === 0;
+  const isComplete = savedUntilOf(view, state) !== undefined && findUnsavedVolumes(view, state).length === 0;
   return { State: isComplete ? 'complete' : 'none' };
 }
 
@@ -205,7 +249,9 @@ export function backupWarnings(
     problems.push(...findings.problems.map((problem) => ({ ...problem, ...stack })));
     notes.push(...findings.notes.map((Message) => ({ Message, ...stack })));
   }
-  if (permissions?.viewsAllStacks ?? true) problems.push(...repositoryProblems(view));
+  if (permissions?.viewsAllStacks ?? true)
+    problems.push(...repositoryProblems(view), ...chainExpiryProblems(view, now));
+  notes.push(...throttlingNotes(view));
   for (const operation of listOperations(view).filter((each) => !isReportedAsFailover(each))) {
     const { ID, Spec, Status } = operation;
     if (hasOperationEnded(operation) || permissions?.views(Spec.Stack) === false) continue;

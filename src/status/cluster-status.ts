@@ -27,7 +27,7 @@ import {
 import { servicesFor, stackCountsFor, type View } from '../store/index.ts';
 import { acceptedRemedies } from './accepted-remedies.ts';
 import { autoscaleWarnings } from './autoscale.ts';
-import { backupWarnings } from './backups.ts';
+import { backupAges, backupWarnings } from './backups.ts';
 import { cronProblems } from './cron.ts';
 import { dataPathWarnings } from './data-path-warnings.ts';
 import { diagnose } from './diagnosis.ts';
@@ -115,6 +115,7 @@ export function* assessCluster(
   const images = imageWarnings(view, permissions);
   const imageFailures = [...images.problems, ...registryProblems(view, permissions)];
   const backups = backupWarnings(view, manager.storeNow(), permissions);
+  const Backups = backupAges(view, manager.storeNow(), permissions);
   const standbys = assessStandbys(protection);
   const cron = cronProblems(view, permissions, manager.storeNow());
   const deliveries = permissions?.viewsAllStacks === false ? [] : deliveryProblems(view, manager.storeNow());
@@ -131,6 +132,7 @@ export function* assessCluster(
     Rollouts,
     ...(Failovers.length > 0 && { Failovers }),
     ...(standbys.length > 0 && { Standbys: standbys.map(({ summary }) => summary) }),
+    ...(Backups.length > 0 && { Backups }),
     Warnings: demotePreviews(view, [
       ...withCode(
         'data-path',

@@ -6,7 +6,7 @@
 
 export { acceptedRemedies, isAccepted } from './accepted-remedies.ts';
 export { describeObstacle } from './autoscale.ts';
-export { backupStatuses, describeBackups, lastBackupOf } from './backups.ts';
+export { backupAgeOf, backupStatuses, describeBackups, lastBackupOf } from './backups.ts';
 export { describeClone } from './clones.ts';
 export { assessCluster, type StatusOptions, type StatusSource } from './cluster-status.ts';
 export { visibleJobs } from './cron.ts';

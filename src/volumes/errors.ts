@@ -1,4 +1,4 @@
-import { type CodeOf, defineErrors, RucheError } from '../base/index.ts';
+import { type CodeOf, defineErrors, formatTimestamp, RucheError } from '../base/index.ts';
 import { quoteCommand } from '../model/index.ts';
 
 export const volumeDataError = defineErrors({
@@ -44,6 +44,17 @@ export const volumeDataError = defineErrors({
     kind: 'conflict',
     message: ({ file, version, supported }: { file: string; version: number; supported: number }) =>
       `${file} has format version ${version}, but this version of Ruche reads only ${supported}, so it was left as it is. Run the version that wrote it`,
+  },
+  'stream-invalid': { kind: 'conflict', message: ({ reason }: { reason: string }) => reason },
+  'backup-chain-incomplete': {
+    kind: 'conflict',
+    message: ({ id }: { id: string }) =>
+      `snapshot ${id.slice(0, 8)} has expired, or a part of it is missing from the repository; choose another one`,
+  },
+  'backup-chain-damaged': {
+    kind: 'conflict',
+    message: ({ time, reason }: { time: string; reason: string }) =>
+      `the continuous backup cannot be read from ${formatTimestamp(time)} on, so choose an earlier state: ${reason}`,
   },
   'restic-wrong-password': {
     kind: 'conflict',

@@ -5,12 +5,15 @@
  * - `copies/` decides which data is deleted, and keeps the trash.
  * - `standby/` keeps copies of those volumes on other nodes.
  * - `project/` puts the files of Compose projects into volumes.
- * - `operation-runner.ts` and `backups/` do the I/O of the leader's jobs. The decisions are in `control`.
+ * - `operation-runner.ts`, `backups/` and `chains/` do the I/O of the leader's jobs. The decisions are in `control`.
  */
 
 export { BackupRunner } from './backups/backup-runner.ts';
 export { RecentListing } from './backups/recent-listing.ts';
+export { RepositoryLock } from './backups/repository-lock.ts';
 export { Restic } from './backups/restic.ts';
+export { exportChain } from './chains/reader.ts';
+export { ChainRunner } from './chains/runner.ts';
 export { NodeCopies, type SnapshotStorage } from './copies/node-copies.ts';
 export { type CopyTransport, reviewCopies } from './copies/review.ts';
 export { type VolumeStorage, VolumeTrash } from './copies/volume-trash.ts';

@@ -2,7 +2,7 @@
  * Does the leader's I/O for volume operations. A restore first stages its data in temporary volumes on the target,
  * which returns a receipt that identifies that data. The swap then puts it in the place of the old data.
  */
-import { assert, RucheError, withTimeout } from '../base/index.ts';
+import { assert, type Random, RucheError, withTimeout } from '../base/index.ts';
 import {
   loadStart,
   operationProgress,
@@ -14,6 +14,7 @@ import {
 import { type NodeId, sourceAs } from '../model/index.ts';
 import type { RunnerOptions } from './backups/backup-runner.ts';
 import { withProgress } from './backups/progress.ts';
+import { ChainReader, type OpenChain } from './chains/reader.ts';
 import { requireRestoredLogins, setRestoredPasswords } from './databases/restored-logins.ts';
 import { upgradeRunner } from './databases/upgrade-runner.ts';
 import { moveRunner } from './move-runner.ts';
@@ -30,7 +31,7 @@ const DISCARD_TIMEOUT_MS = 30 * 60_000;
 
 /** Returns the I/O of moves, restores and imports on the leader. */
 export function operationRunner(
-  options: Pick<RunnerOptions, 'clock' | 'manager' | 'transport' | 'restic'>,
+  options: Pick<RunnerOptions, 'clock' | 'manager' | 'transport' | 'restic'> & { readonly random: Random },
 ): Omit<VolumeOperationIo, keyof ReturnType<typeof standbySteps>> {
   const { clock, manager, transport, restic } = options;
 
@@ -63,6 +64,18 @@ export function operationRunner(
     return await transport.verify(nodeId, staging, archive(inner), inner).finally(() => ended.abort());
   }
 
+  /** Has a node receive the streams of a continuous backup. btrfs checks them as they arrive, so they are read once. */
+  function stageChain(nodeId: NodeId, staging: Staging, { request, streams }: OpenChain, signal: AbortSignal) {
+    return withStallTimeout(clock, { timeoutMs: STALL_MS, signal }, (inner, onProgress, stopWatching) => {
+      async function* input() {
+        yield* counted(streams, onProgress);
+        // The node may still have to copy the files out of its pool.
+        stopWatching();
+      }
+      return transport.stageChain(nodeId, { ...request, ...staging }, input(), inner);
+    });
+  }
+
   return {
     ...moveRunner(options),
     ...upgradeRunner(options),
@@ -81,10 +94,17 @@ export function operationRunner(
       const totalBytes = Snapshots.reduce((sum, { SizeBytes }) => sum + SizeBytes, 0);
       return reportingStaging(operationId, totalBytes, async (onBytes) => {
         const Receipts: string[] = [];
+        using chains = new ChainReader(options, access, signal);
         for (const [at, { Volume: volume }] of Spec.Volumes.entries()) {
           const snapshot = Snapshots[at];
           assert(snapshot !== undefined, 'each volume has a snapshot');
           const staging = { operationId, volume };
+          if (snapshot.Chain !== undefined) {
+            const { request, streams } = await chains.open(snapshot);
+            const reported = counted(streams, (bytes) => onBytes(2 * bytes));
+            Receipts.push(await stageChain(NodeID, staging, { request, streams: reported }, signal));
+            continue;
+          }
           const archive = (inner: AbortSignal) => counted(restic.read(access, snapshot, inner), onBytes);
           Receipts.push(await stageArchive(NodeID, staging, snapshot.SizeBytes, archive, signal));
         }

@@ -34,7 +34,13 @@ import type { ProjectVolumes } from './project/project-volumes.ts';
 import { SharedRuns } from './shared-runs.ts';
 import { nextAncestry } from './standby/ancestry.ts';
 import { serveLease } from './streams.ts';
-import type { OperationStream, SnapshotReadRequest, SnapshotRequest, Staging } from './transport/operations.ts';
+import type {
+  ChainRequest,
+  OperationStream,
+  SnapshotReadRequest,
+  SnapshotRequest,
+  Staging,
+} from './transport/operations.ts';
 
 /** The longest pause for a snapshot. After this long, the writers resume and the snapshot fails. */
 const MAX_PAUSE_MS = 10_000;
@@ -110,9 +116,17 @@ export class SnapshotHost {
         return await measure(copy.directory, signal);
       }
       case 'snapshot-read':
-        return yield* this.#read(request, signal);
-      case 'snapshot-clone':
-        return await this.#clone(request.id, request, signal);
+        return yield* this.#read(await this.#open(request.id, signal), request, signal);
+      case 'snapshot-read-chain':
+        return yield* this.#read(await this.#receive(request, input, signal), { listsProjectFiles: false }, signal);
+      case 'snapshot-clone': {
+        using copy = await this.#open(request.id, signal);
+        return await this.#stage(copy, request, signal);
+      }
+      case 'snapshot-stage-chain': {
+        using copy = await this.#receive(request, input, signal);
+        return await this.#stage(copy, request, signal);
+      }
       default:
         return unreachable(request);
     }
@@ -183,6 +197,18 @@ export class SnapshotHost {
     const subvolume = trashed === undefined ? dirname(directory) : await subvolumeOf(directory);
     const hold = held.move();
     return { directory, subvolume, [Symbol.dispose]: () => hold.dispose() };
+  }
+
+  /** Receives the streams of a continuous backup. The result is like any other snapshot, until it is disposed of. */
+  async #receive(request: ChainRequest, input: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<OpenCopy> {
+    const { pool } = this.#options.engines;
+    if (!pool.isSupported) throw refused('a continuous backup needs btrfs; install btrfs-progs, or choose an archive');
+    using admitted = await pool.admitStream(request.sizeBytes, input, signal);
+    using held = new DisposableStack();
+    const { subvolume } = held.use(await pool.inbox.receiveChain(request.names, admitted.input, admitted.signal));
+    await requireSafeLayout(subvolume);
+    const hold = held.move();
+    return { directory: dataOf(subvolume), subvolume, [Symbol.dispose]: () => hold.dispose() };
   }
 
   #retire(current: ExpectedVolume, group: SnapshotGroup, signal: AbortSignal): Promise<void> {
@@ -289,8 +315,13 @@ export class SnapshotHost {
     return await this.#store.take(snapshots, whilePaused, signal);
   }
 
-  async *#read(request: SnapshotReadRequest, signal: AbortSignal): AsyncGenerator<Uint8Array, string | undefined> {
-    using copy = await this.#open(request.id, signal);
+  /** Yields an archive of a copy, and disposes of that. */
+  async *#read(
+    opened: OpenCopy,
+    request: Omit<SnapshotReadRequest, 'id'>,
+    signal: AbortSignal,
+  ): AsyncGenerator<Uint8Array, string | undefined> {
+    using copy = opened;
     // Also release the hold on an abort, because a generator whose reader is gone never continues.
     using _listener = addAbortListener(signal, () => copy[Symbol.dispose]());
     const state = await readProjectState(copy.subvolume);
@@ -298,12 +329,13 @@ export class SnapshotHost {
     return yield* pack(copy.directory, signal, request);
   }
 
-  async #clone(id: string, staging: Staging, signal: AbortSignal): Promise<string> {
+  async #stage({ directory, subvolume }: OpenCopy, staging: Staging, signal: AbortSignal): Promise<string> {
     const { host, projects } = this.#options;
-    using copy = await this.#open(id, signal);
-    if (copy.subvolume === undefined) return await host.stageDirectory(staging, copy.directory, signal);
-    const receipt = await host.stageClone(staging, copy.subvolume, signal);
-    await projects.noteRestored(staging.volume.Name, receipt, await readProjectState(copy.subvolume));
+    if (subvolume === undefined) return await host.stageDirectory(staging, directory, signal);
+    const receipt = staging.volume.IsPooled
+      ? await host.stageClone(staging, subvolume, signal)
+      : await host.stageDirectory(staging, directory, signal);
+    await projects.noteRestored(staging.volume.Name, receipt, await readProjectState(subvolume));
     return receipt;
   }
 }

@@ -57,6 +57,7 @@ export function Backups() {
             <Badge {...(backup.PendingRequest ? { tone: 'busy', label: 'Requested' } : states[backup.State])} />
           ),
           'Last success': ({ SucceededAt }) => (SucceededAt === undefined ? 'Never' : <Ago time={SucceededAt} />),
+          'Writes saved until': ({ SavedUntil }) => (SavedUntil === undefined ? '–' : <Ago time={SavedUntil} />),
           Size: ({ Snapshots }) =>
             Snapshots.length === 0 ? '–' : bytes(Snapshots.reduce((sum, { SizeBytes }) => sum + SizeBytes, 0)),
           Next: ({ NextAt }) =>

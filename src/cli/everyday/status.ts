@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
 import { plural, trueFirst } from '../../base/index.ts';
 import { fetchApi } from '../../client/index.ts';
-import { type ClusterStatus, describeStandby, type StandbySummary, v1 } from '../../contract/index.ts';
+import { type ClusterStatus, describeStandby, formatCopyAge, type StandbySummary, v1 } from '../../contract/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from '../shared/connection.ts';
 import { alignColumns, paint, printResult } from '../shared/output.ts';
 
@@ -36,7 +36,7 @@ export function registerStatus(program: Command): void {
 
 /** Returns the text of `ruche status`. Long sections are shortened unless `showsAll` is set. */
 export function formatStatus(status: ClusterStatus, showsAll = false): string {
-  const { Health, Quorum, Nodes, Services, Rollouts, Standbys = [] } = status;
+  const { Health, Quorum, Nodes, Services, Rollouts, Standbys = [], Backups = [] } = status;
   const shown = status.Warnings.filter(({ Code }) => Code !== 'outage' || !Quorum.Available);
   // Problems come first, so that a shortened list does not hide them behind notes, such as those of past failovers.
   const warnings = [...shown.filter(({ Key }) => Key !== undefined), ...shown.filter(({ Key }) => Key === undefined)];
@@ -93,6 +93,7 @@ export function formatStatus(status: ClusterStatus, showsAll = false): string {
     sections.push(
       section('Standbys', `${Standbys.filter(isCurrent).length} of ${Standbys.length} current`, standbyRows(Standbys)),
     );
+  if (Backups.length > 0) sections.push(section('Backups', describeFire(Backups), backupRows(Backups)));
   if (warnings.length > 0)
     sections.push(
       section(
@@ -114,6 +115,23 @@ function standbyRows(standbys: readonly StandbySummary[]): string[][] {
   return standbys
     .toSorted((a, b) => trueFirst(!isCurrent(a), !isCurrent(b)))
     .map(({ Services, Hostname, Standby }) => [Services.join(', '), `${Hostname} -> ${describeStandby(Standby)}`]);
+}
+
+type BackupAges = NonNullable<ClusterStatus['Backups']>;
+
+function describeFire(backups: BackupAges): string {
+  const ages = backups.flatMap(({ AgeMs }) => AgeMs ?? []);
+  if (ages.length < backups.length) return `${ages.length} of ${plural(backups.length, 'service')} saved`;
+  return `losing all servers now would lose the last ${formatCopyAge(Math.max(...ages))} of these services`;
+}
+
+function backupRows(backups: BackupAges): string[][] {
+  const oldestFirst = backups.toSorted((a, b) => (b.AgeMs ?? Number.MAX_VALUE) - (a.AgeMs ?? Number.MAX_VALUE));
+  return oldestFirst.map(({ Service, Schedule, AgeMs }) => [
+    Service,
+    Schedule,
+    AgeMs === undefined ? 'not saved yet' : `${formatCopyAge(AgeMs)} old`,
+  ]);
 }
 
 function diagnosisRows({ Diagnosis, Warnings }: ClusterStatus): string[][] {

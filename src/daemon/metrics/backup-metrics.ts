@@ -23,6 +23,11 @@ export function volumeBackupMetrics(view: View, now: Instant): Metric[] {
       samples(({ SucceededAt }) => (SucceededAt === undefined ? 0 : Date.parse(SucceededAt) / 1000)),
     ),
     gauge(
+      'ruche_volume_backup_saved_until_timestamp_seconds',
+      'Time up to which the backup repository has every write, or 0',
+      samples(({ SavedUntil }) => (SavedUntil === undefined ? 0 : Date.parse(SavedUntil) / 1000)),
+    ),
+    gauge(
       'ruche_volume_backup_failing',
       'Whether the last scheduled backup has failed, or cannot run without a repository',
       samples(({ State }) => State === 'failed' || State === 'no-repository'),

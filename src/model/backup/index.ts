@@ -1,3 +1,4 @@
+export * from './chain.ts';
 export * from './common-instant.ts';
 export * from './kinds.ts';
 export * from './location.ts';

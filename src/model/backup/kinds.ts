@@ -72,6 +72,15 @@ export interface BackupRepository extends Meta {
       /** The names of the services, or of the cluster state, whose last backup was no longer in the repository. */
       readonly MissingBackups?: readonly string[];
     };
+    /** The attempts to expire the links of continuous backups. */
+    readonly ChainExpiry?: {
+      readonly SucceededAt?: Instant;
+      /** The repository still has links of this cluster, so the expiry goes on after the last chain has ended. */
+      readonly HasLinks: boolean;
+      /** The number of expired links that remain because the repository is append-only. */
+      readonly UnprunedLinks?: number;
+      readonly Failure?: { readonly Since: Instant; readonly Error: string };
+    };
     /** The manager that may hold restic's exclusive lock. It is set before each maintenance, and cleared after a success. */
     readonly Maintainer?: {
       readonly NodeID: NodeId;
@@ -202,6 +211,11 @@ export interface BackupSnapshot {
   readonly SizeBytes: number;
   /** Why the snapshot cannot be restored: its tags are damaged, or are from a newer version. Its other fields may be wrong. */
   readonly Problem?: string;
+  /**
+   * It is set for a state of a continuous backup, which a node must receive before its files can be read. `ID` is then no
+   * ID of restic, and `SizeBytes` is an upper bound. `Revision` is the newest one that its stack had.
+   */
+  readonly Chain?: { readonly Revision?: number };
   /** It is set for a snapshot that is in the pool of its node instead. Its size is unknown, and reported as 0. */
   readonly Local?: {
     readonly Reason: SnapshotReason;

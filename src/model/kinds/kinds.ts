@@ -1,5 +1,6 @@
 import { assert } from '../../base/index.ts';
 import { credentialKind, httpsEndpointKind, userKind } from '../access/kinds.ts';
+import { backupChainKind } from '../backup/chain.ts';
 import { backupRecordKind, backupRepositoryKind } from '../backup/kinds.ts';
 import { clusterRestoreKind, recoveryKind } from '../backup/recovery.ts';
 import { imageUploadKind, registryLoginKind, replicatedImageKind } from '../image-catalog/kinds.ts';
@@ -65,6 +66,7 @@ const registry = {
   trashedObject: trashedObjectKind,
   operation: stackOperationKind,
   clone: cloneKind,
+  backupChain: backupChainKind,
 };
 
 type Registry = typeof registry;

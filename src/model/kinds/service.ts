@@ -1,4 +1,5 @@
 import { STACK_LABEL } from '../access/grant.ts';
+import { CONTINUOUS_BACKUPS } from '../backup/chain.ts';
 import { routeSecretNames } from '../ingress/routes.ts';
 import { allowedRanges, claimedRoutes } from '../ingress/serving.ts';
 import { type ApiObject, sharedStruct, toApiObject } from '../json/api-form.ts';
@@ -26,7 +27,7 @@ import {
   serviceSpecSchema,
   type TaskSpec,
 } from '../spec/service-spec.ts';
-import { hasBackupSchedule } from '../volume/local-volumes.ts';
+import { backupIntervalOf, hasBackupSchedule } from '../volume/local-volumes.ts';
 import { INGRESS } from './task-template.ts';
 
 type ServiceIndex =
@@ -49,6 +50,7 @@ export const serviceKind: Kind<Service, ServiceIndex> = {
   features: (service) => [
     ...labelFeatures(service.Spec.Labels, 'service'),
     ...labelFeatures(enabledLabels(containerOf(service)), 'container'),
+    ...(backupIntervalOf(service.Spec) === undefined ? [] : [CONTINUOUS_BACKUPS]),
   ],
   nameOf: (service) => service.Spec.Name,
   indexes: {

@@ -1,6 +1,6 @@
-import { cronType } from './cron.ts';
+import { type CronSchedule, cronType } from './cron.ts';
 import type { LabelRule } from './rule.ts';
-import { booleanType, type LabelType } from './value-types.ts';
+import { booleanType, durationType, type LabelType } from './value-types.ts';
 
 const MAX_COMMAND_LENGTH = 4_096;
 
@@ -9,6 +9,23 @@ const commandType: LabelType<string> = {
   name: 'shell command',
   expected: `a shell command of at most ${MAX_COMMAND_LENGTH} characters`,
   parse: (text) => (text.trim() === '' || text.length > MAX_COMMAND_LENGTH || text.includes('\0') ? undefined : text),
+};
+
+const MIN_INTERVAL_MS = 10_000;
+const MAX_INTERVAL_MS = 3_600_000;
+
+/** Returns the interval of a continuous backup in milliseconds, or `undefined` for any other value of a schedule. */
+export function parseBackupInterval(text: string | undefined): number | undefined {
+  const intervalMs = text === undefined ? 0 : (durationType.parse(text) ?? 0);
+  return intervalMs >= MIN_INTERVAL_MS && intervalMs <= MAX_INTERVAL_MS ? intervalMs : undefined;
+}
+
+/** Its value says when the archives are written. A continuous backup has a daily one. */
+const scheduleType: LabelType<CronSchedule> = {
+  name: 'cron expression or duration',
+  expected: 'a duration from 10s to 1h, or a cron expression such as "@daily" or "CRON_TZ=Europe/Paris 0 3 * * *"',
+  parse: (text) => cronType.parse(parseBackupInterval(text) === undefined ? text : '@daily'),
+  explain: (text) => (durationType.parse(text) === undefined ? cronType.explain?.(text) : undefined),
 };
 
 export const backupLabels = {
@@ -61,10 +78,10 @@ export const backupLabels = {
   },
   'ruche.backup.schedule': {
     scope: 'service',
-    type: cronType,
+    type: scheduleType,
     canBeOff: true,
     privilege: 'none',
     description:
-      "Backs up the service's writable local volumes to the cluster's repository at these times. They are in UTC, unless the value starts with CRON_TZ=ZONE. Without ruche.volume.snapshots, the task is paused while its files are copied.",
+      "Backs up the service's writable local volumes to the cluster's repository at these times. They are in UTC, unless the value starts with CRON_TZ=ZONE. Without ruche.volume.snapshots, the task is paused while its files are copied. A duration, such as 1m, saves the changes at that interval, and implies ruche.volume.snapshots=24h and a daily archive.",
   },
 } as const satisfies Readonly<Record<string, LabelRule>>;

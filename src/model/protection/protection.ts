@@ -92,10 +92,12 @@ export interface UnprotectedData {
  * Finds the data of one stack that lacks a protection which the file asks for, although its service has not said `off`.
  *
  * @param stackKeys The keys of `x-ruche`. Each service's own labels count too.
+ * @param snapshotsKey The part of `x-ruche` that asks for snapshots.
  */
 export function findUnprotectedData(
   specs: readonly ServiceSpec[],
   stackKeys: readonly ProtectionKey[],
+  snapshotsKey = 'snapshots',
 ): UnprotectedData[] {
   const obstacles = findGroupObstacles(specs);
   const namesOf = (members: readonly ServiceSpec[]) => new Set(members.flatMap(snapshotMounts).map(dataNameOf));
@@ -104,7 +106,8 @@ export function findUnprotectedData(
     const isRequested = (key: ProtectionKey) =>
       !isTurnedOff(spec, key) && (stackKeys.includes(key) || spec.Labels?.[protectionLabels[key]] !== undefined);
     const gapOf = (key: ProtectionKey, omitted: readonly Mount[], obstacle?: string) => {
-      const source = stackKeys.includes(key) ? `"${key}" under x-ruche` : `the label ${protectionLabels[key]}`;
+      const written = key === 'snapshots' ? snapshotsKey : key;
+      const source = stackKeys.includes(key) ? `"${written}" under x-ruche` : `the label ${protectionLabels[key]}`;
       return omitted.length === 0 ? [] : [describeGap(spec, { key, source, omitted, obstacle })];
     };
     const gaps: UnprotectedData[] = [];

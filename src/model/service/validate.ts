@@ -3,6 +3,7 @@ import { checkHttpRoutes } from '../ingress/routes.ts';
 import { canonical, NEWEST_MINOR } from '../json/canonical.ts';
 import type { Integer } from '../json/schema.ts';
 import { checkLabels } from '../labels/check.ts';
+import { OFF } from '../labels/rule.ts';
 import { checkDnsName } from '../names.ts';
 import { parseConstraints } from '../node/constraint.ts';
 import { convertedServiceSpec } from '../spec/canonical.ts';
@@ -18,6 +19,7 @@ import {
 } from '../spec/service-spec.ts';
 import { checkTemplates } from '../spec/template-check.ts';
 import {
+  backupIntervalOf,
   hasBackupSchedule,
   hasSnapshots,
   hasStandby,
@@ -207,7 +209,10 @@ function checkBackupLabels({ Labels = {}, TaskTemplate }: ServiceSpec): void {
 
 function checkSnapshotLabel(spec: ServiceSpec): void {
   if (!hasSnapshots(spec)) return;
-  const label = hasStandby(spec) ? 'ruche.volume.standby' : 'ruche.volume.snapshots';
+  const isContinuous = backupIntervalOf(spec) !== undefined;
+  if (isContinuous && spec.Labels?.['ruche.volume.snapshots'] === OFF) throw modelError('interval-without-snapshots');
+  const implying = isContinuous ? 'ruche.backup.schedule with a duration' : 'ruche.volume.snapshots';
+  const label = hasStandby(spec) ? 'ruche.volume.standby' : implying;
   if ((spec.Mode?.Global ?? spec.Mode?.GlobalJob) !== undefined) throw modelError('snapshots-global', { label });
   const obstacle = hasStandby(spec) ? standbyObstacle(spec) : undefined;
   if (obstacle !== undefined) throw modelError('standby-impossible', { obstacle });

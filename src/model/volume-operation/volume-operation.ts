@@ -40,7 +40,7 @@ export const OPERATION_PHASES = [
 ] as const;
 export type OperationPhase = (typeof OPERATION_PHASES)[number];
 
-export type SnapshotFile = Pick<BackupSnapshot, 'ID' | 'Path' | 'SizeBytes'>;
+export type SnapshotFile = Pick<BackupSnapshot, 'ID' | 'Path' | 'SizeBytes' | 'Chain'>;
 
 export interface OperationNode {
   readonly NodeID: NodeId;
@@ -104,7 +104,7 @@ export type VolumeSource =
   | StandbySource
   | DumpSource
   | UpgradeSource
-  /** An archive in the backup repository for each volume, in the order of `Spec.Volumes`. */
+  /** An archive or a state of a chain in the backup repository for each volume, in the order of `Spec.Volumes`. */
   | { readonly Kind: 'snapshot'; readonly Snapshots: readonly SnapshotFile[] }
   /** A snapshot in the pool of one node for each volume, in the same order. That node need not be the target. */
   | { readonly Kind: 'local-snapshot'; readonly NodeID: NodeId; readonly SnapshotIDs: readonly string[] }

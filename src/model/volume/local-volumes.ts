@@ -1,3 +1,4 @@
+import { parseBackupInterval } from '../labels/backup-labels.ts';
 import { labelValue } from '../labels/lookup.ts';
 import { OFF } from '../labels/rule.ts';
 import type { VolumeAffinity } from '../labels/value-types.ts';
@@ -220,7 +221,7 @@ export function hasOneReplica({ Mode = {}, Labels }: ServiceSpec): boolean {
 
 /** Reports whether a service's volumes belong in the pool. See docs/design/snapshots.md. */
 export function hasSnapshots(spec: { readonly Labels?: ServiceSpec['Labels'] | undefined }): boolean {
-  return isOn(spec.Labels?.['ruche.volume.snapshots']) || hasStandby(spec);
+  return isOn(spec.Labels?.['ruche.volume.snapshots']) || hasStandby(spec) || backupIntervalOf(spec) !== undefined;
 }
 
 /** Reports whether a service asks for a copy of its volumes on another node. See docs/design/standby.md. */
@@ -231,6 +232,11 @@ export function hasStandby(spec: { readonly Labels?: ServiceSpec['Labels'] | und
 /** Reports whether a service asks for regular backups. */
 export function hasBackupSchedule(spec: { readonly Labels?: ServiceSpec['Labels'] | undefined }): boolean {
   return isOn(spec.Labels?.['ruche.backup.schedule']);
+}
+
+/** Returns the interval of a service's continuous backup in milliseconds, if it has one. */
+export function backupIntervalOf(spec: { readonly Labels?: ServiceSpec['Labels'] | undefined }): number | undefined {
+  return parseBackupInterval(spec.Labels?.['ruche.backup.schedule']);
 }
 
 const isOn = (value: string | undefined) => value !== undefined && value !== OFF;

@@ -1,7 +1,5 @@
-import { hostname } from 'node:os';
-import { assert, type Clock, messageOf, RucheError, Semaphore, sleep, withTimeout } from '../../base/index.ts';
+import { type Clock, messageOf, RucheError, Semaphore, sleep, withTimeout } from '../../base/index.ts';
 import {
-  activeOperations,
   type BackupIo,
   type BackupResult,
   type BackupTarget,
@@ -11,10 +9,8 @@ import {
   currentImages,
   findMissingBackups,
   imagesToReplicate,
-  isLockAbandoned,
   type MaintenanceIo,
   type MaintenanceResult,
-  maintainerUpdate,
   missingSnapshotsUpdate,
   planBackup,
   type RepositoryAccess,
@@ -28,7 +24,6 @@ import {
   CLUSTER_RESTORE_ID,
   clockOffsetMs,
   dataNameOf,
-  isReadingSnapshots,
   type LastDump,
   MIN_COMPARED_VOLUME_BYTES,
   type NodeId,
@@ -52,6 +47,7 @@ import { counted, withStallTimeout } from '../streams.ts';
 import { canReadWithoutSnapshot, isInPool, takeSnapshots } from '../take-snapshots.ts';
 import type { VolumeTransport } from '../transport/transport.ts';
 import { withProgress } from './progress.ts';
+import type { RepositoryLock } from './repository-lock.ts';
 import type { Restic } from './restic.ts';
 import type { SnapshotOrigin } from './snapshot-tags.ts';
 
@@ -68,7 +64,6 @@ const MAX_CORRECTION_ROUNDS = 100;
 /** Only a dump below this size is compared with its volume, because measuring the volumes of a node can be slow. */
 const MAX_COMPARED_DUMP_BYTES = 64 * 1_024;
 const MEASURE_TIMEOUT_MS = 60_000;
-const IDLE_POLL_MS = 1_000;
 /** How long scheduled work waits for a lock in the repository. The lock of a dead process expires after 30 minutes. */
 const LOCK_WAIT_MS = 35 * 60_000;
 const LOCK_POLL_MS = 30_000;
@@ -76,7 +71,7 @@ const LOCK_POLL_MS = 30_000;
 export interface RunnerOptions {
   readonly clock: Clock;
   readonly manager: () => ManagerPort;
-  readonly selfId: () => NodeId | undefined;
+  readonly lock: RepositoryLock;
   readonly transport: VolumeTransport;
   readonly restic: Restic;
   readonly exportCluster: (passphrase: string | undefined, signal: AbortSignal) => Promise<AsyncIterable<Uint8Array>>;
@@ -128,9 +123,6 @@ export class BackupRunner implements BackupIo, MaintenanceIo {
   readonly #permits = new Semaphore(MAX_CONCURRENT_BACKUPS);
   /** One semaphore for each stack. A stack runs one backup at a time, so that its operators cannot take all permits. */
   readonly #stacks = new Map<string, Semaphore>();
-  #running = 0;
-  /** Set while maintenance is running, and resolves when it has finished. It never rejects. */
-  #maintenance: Promise<unknown> | undefined;
 
   constructor(options: RunnerOptions) {
     this.#options = options;
@@ -145,15 +137,7 @@ export class BackupRunner implements BackupIo, MaintenanceIo {
 
   /** Runs a backup as soon as the concurrency limits allow it and no maintenance is running. */
   async #backUpInTurn(subject: string, copiesFiles: boolean, signal: AbortSignal): Promise<BackupResult> {
-    const work = async () => {
-      while (this.#maintenance !== undefined) await this.#maintenance;
-      this.#running++;
-      try {
-        return await this.#backUp(subject, copiesFiles, signal);
-      } finally {
-        this.#running--;
-      }
-    };
+    const work = () => this.#options.lock.shared(() => this.#backUp(subject, copiesFiles, signal));
     const stack = this.#options.manager().view().get('service', subject)?.Spec.Labels?.[STACK_LABEL];
     if (stack === undefined) return await this.#permits.run(work, signal);
     const turn = this.#stacks.get(stack) ?? new Semaphore(1);
@@ -162,7 +146,7 @@ export class BackupRunner implements BackupIo, MaintenanceIo {
   }
 
   maintain(signal: AbortSignal): Promise<MaintenanceResult> {
-    const attempt = () => this.#exclusively(signal, (access) => this.#checkAndExpire(access, signal));
+    const attempt = () => this.#options.lock.exclusive(signal, (access) => this.#checkAndExpire(access, signal));
     return this.#retryWhileLocked(attempt, signal);
   }
 
@@ -204,7 +188,7 @@ export class BackupRunner implements BackupIo, MaintenanceIo {
 
   verify({ Repair }: VerificationRequest, signal: AbortSignal): Promise<MaintenanceResult> {
     const { restic } = this.#options;
-    return this.#exclusively(signal, async (access) => {
+    return this.#options.lock.exclusive(signal, async (access) => {
       if (Repair !== undefined) await restic.repair(access, Repair.Snapshots, signal);
       // After a repair, the job marks the deleted snapshots as damaged.
       const missingBackups = Repair === undefined ? await this.#correctRecords(access, signal) : [];
@@ -237,53 +221,13 @@ export class BackupRunner implements BackupIo, MaintenanceIo {
     }
   }
 
-  /** Removes an exclusive lock that a former leader has left. Throws `restic-locked` if there is any other. */
-  #requireUnlocked(access: RepositoryAccess, signal: AbortSignal): Promise<void> {
-    const { manager, restic } = this.#options;
-    return restic.requireUnlocked(access, (holder) => isLockAbandoned(manager().view(), holder), signal);
-  }
-
-  /** Records this manager as the holder of the exclusive lock, so that the next leader can remove it after a crash. */
-  async #becomeMaintainer(signal: AbortSignal): Promise<void> {
-    const { manager, selfId } = this.#options;
-    const nodeId = selfId();
-    assert(nodeId !== undefined, 'the leader is a node of the cluster');
-    const outcome = await manager().update((view) => maintainerUpdate(view, nodeId, hostname()), signal);
-    if (!outcome.applied) throw failed('the settings of the backup repository have changed; try again');
-  }
-
-  /**
-   * Waits until no backup or restore uses the repository, and keeps backups from starting while `run` is running. New
-   * backups can still start during the wait, because one long backup would otherwise block all the others.
-   */
-  async #exclusively<T>(signal: AbortSignal, run: (access: RepositoryAccess) => Promise<T>): Promise<T> {
-    const { clock, manager } = this.#options;
-    const isBusy = () =>
-      this.#running > 0 ||
-      this.#maintenance !== undefined ||
-      activeOperations(manager().view()).some(isReadingSnapshots);
-    while (!signal.aborted && isBusy()) await sleep(clock, IDLE_POLL_MS, signal);
-    signal.throwIfAborted();
-    const access = repositoryAccess(manager().view());
-    const lockAndRun = async () => {
-      await this.#requireUnlocked(access, signal);
-      await this.#becomeMaintainer(signal);
-      return await run(access);
-    };
-    const work = lockAndRun();
-    this.#maintenance = Promise.allSettled([work]).then(() => {
-      this.#maintenance = undefined;
-    });
-    return await work;
-  }
-
   async #backUp(subject: string, copiesFiles: boolean, signal: AbortSignal): Promise<BackupResult> {
     const { clock } = this.#options;
     const manager = this.#options.manager();
     const startedAt = manager.storeNow();
     const access = repositoryAccess(manager.view());
     // Check the repository first, so that no task is paused for a backup that cannot succeed.
-    await this.#requireUnlocked(access, signal);
+    await this.#options.lock.requireUnlocked(access, signal);
     const view = manager.view();
     const origin = { ClusterID: view.cluster()?.ID ?? '', Time: timestamp(manager.storeNow() + clockOffsetMs(view)) };
     const progress = (bytes: number) => backupProgress(manager.view(), subject, bytes, manager.storeNow());

@@ -24,6 +24,8 @@ import {
   waitForExit,
   withoutOomProtection,
 } from '../../os/index.ts';
+import { ChainGraph, listLostStates, listStates } from '../chains/chain-graph.ts';
+import { type Link, type LinkOrigin, linkOptions, linkPath, parseLink } from '../chains/link-tags.ts';
 import { volumeDataError } from '../errors.ts';
 import { resultOf } from '../streams.ts';
 import { classifyReadErrors } from './read-errors.ts';
@@ -164,9 +166,11 @@ export class Restic {
   }
 
   /**
-   * Returns Ruche's snapshots of all clusters, in the order of `compareSnapshots`.
+   * Returns Ruche's snapshots of all clusters, in the order of `compareSnapshots`. A chain is listed as the states
+   * that it can restore.
    *
-   * @param onUnreadable Called for each snapshot that is omitted because its size cannot be read.
+   * @param onUnreadable Called for each snapshot that is omitted because its size cannot be read, and for the newest
+   *   state of a volume if its chain lacks a link.
    */
   async list(
     access: RepositoryAccess,
@@ -181,30 +185,59 @@ export class Restic {
       query<{ readonly snapshot: string; readonly matches: ReadonlyArray<{ readonly size?: number }> }>('find', '*'),
     ]);
     const sizes = new Map(found.map(({ snapshot, matches }) => [snapshot, matches[0]?.size]));
-    const readable = snapshots.flatMap((snapshot) => {
+    const { links, others } = separateLinks(snapshots);
+    const readable = others.flatMap((snapshot) => {
       const size = sizes.get(snapshot.id);
       const parsed = parseSnapshot(snapshot, size ?? 0);
       if (size === undefined) onUnreadable?.(parsed);
       return size === undefined ? [] : parsed;
     });
     const followers = snapshots.filter(({ tags }) => tags?.includes(FOLLOWS_FILES_TAG));
-    return orderSnapshots(readable, new Set(followers.map(({ id }) => id)));
+    const archives = orderSnapshots(readable, new Set(followers.map(({ id }) => id)));
+
+    const graph = new ChainGraph(links.filter(({ ID }) => sizes.get(ID) !== undefined));
+    for (const state of listLostStates(graph, links)) onUnreadable?.(state);
+    return [...archives, ...listStates(graph, ({ ID }) => sizes.get(ID) ?? 0)].sort(compareSnapshots);
+  }
+
+  /** Returns the links of all clusters, and their archives of volumes. Without their sizes, that is faster than `list`. */
+  async listLinks(
+    access: RepositoryAccess,
+    signal: AbortSignal,
+  ): Promise<{ readonly links: Link[]; readonly archives: Array<Omit<BackupSnapshot, 'SizeBytes'>> }> {
+    const { links, others } = separateLinks(await this.#query<ResticSnapshot>(access, ['snapshots'], signal));
+    const parsed = others.map((snapshot) => parseSnapshot(snapshot, 0));
+    return { links, archives: parsed.filter(({ Kind, Problem }) => Kind === 'files' && Problem === undefined) };
   }
 
   /** Stores a stream as a snapshot, and returns its ID. If the stream throws, there is no snapshot, and the error is rethrown. */
-  async store(
+  store(
     access: RepositoryAccess,
     origin: SnapshotOrigin,
     content: AsyncIterable<Uint8Array>,
     signal: AbortSignal,
   ): Promise<string> {
-    const output = await this.#run(
-      access,
-      ['backup', '--stdin', '--json', '--quiet', ...backupOptions(origin)],
-      signal,
-      0,
-      content,
-    );
+    return this.#store(access, backupOptions(origin), content, signal);
+  }
+
+  /** Like `store`, for a link of a chain. */
+  storeLink(
+    access: RepositoryAccess,
+    origin: LinkOrigin,
+    content: AsyncIterable<Uint8Array>,
+    signal: AbortSignal,
+  ): Promise<string> {
+    // Without `--force`, some versions of restic read all snapshots to find a parent, which a stream cannot use.
+    return this.#store(access, ['--force', ...linkOptions(origin)], content, signal);
+  }
+
+  async #store(
+    access: RepositoryAccess,
+    options: readonly string[],
+    content: AsyncIterable<Uint8Array>,
+    signal: AbortSignal,
+  ): Promise<string> {
+    const output = await this.#run(access, ['backup', '--stdin', '--json', '--quiet', ...options], signal, 0, content);
     const [, id] = /"snapshot_id":"([0-9a-f]{8,64})"/.exec(output) ?? [];
     if (id === undefined) throw this.#error('backup', 'it has reported no snapshot');
     return id;
@@ -227,6 +260,11 @@ export class Restic {
     }
     if (bytes !== snapshot.SizeBytes)
       throw this.#error('dump', `it has returned ${bytes} of ${snapshot.SizeBytes} bytes`);
+  }
+
+  /** Like `read`, for a link of a chain. Its streams mark their own ends. */
+  readLink(access: RepositoryAccess, link: Link, signal: AbortSignal): AsyncGenerator<Buffer> {
+    return this.#dump(access, { ID: link.ID, Path: linkPath(link) }, [], signal);
   }
 
   async *#dump(
@@ -328,11 +366,16 @@ export class Restic {
    */
   async expire(access: RepositoryAccess, options: RetentionOptions, signal: AbortSignal): Promise<number> {
     const expired = findExpired(await this.#query<ResticSnapshot>(access, ['snapshots'], signal), options);
-    if (expired.length === 0) return 0;
+    return expired.length === 0 ? 0 : await this.remove(access, expired, signal);
+  }
+
+  /** Deletes snapshots, and prunes the data that only they used. The result is that of `expire`. No backup may be running. */
+  async remove(access: RepositoryAccess, ids: readonly string[], signal: AbortSignal): Promise<number> {
+    await this.#removeStaleLocks(access, signal);
     try {
-      await this.#forget(access, expired, signal);
+      await this.#forget(access, ids, signal);
     } catch (error) {
-      if (error instanceof RucheError && error.code === 'restic-append-only') return expired.length;
+      if (error instanceof RucheError && error.code === 'restic-append-only') return ids.length;
       throw error;
     }
     await this.#run(access, ['prune', '--quiet'], signal, 0);
@@ -545,6 +588,13 @@ export class Restic {
   #error(command: string, reason: string): RucheError {
     return volumeDataError('restic-failed', { command, node: this.#options.nodeName(), reason });
   }
+}
+
+/** A link whose tags cannot be read is one of the others, where it gets a `Problem`. */
+function separateLinks(snapshots: readonly ResticSnapshot[]): { links: Link[]; others: ResticSnapshot[] } {
+  const links = snapshots.flatMap((snapshot) => parseLink(snapshot) ?? []);
+  const linkIds = new Set(links.map(({ ID }) => ID));
+  return { links, others: snapshots.filter(({ id }) => !linkIds.has(id)) };
 }
 
 /** Returns the value of `--read-data-subset` for a repository with this number of packs. */

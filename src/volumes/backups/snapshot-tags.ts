@@ -13,7 +13,8 @@ import {
 } from '../../model/index.ts';
 import { volumeDataError } from '../errors.ts';
 
-export interface SnapshotOrigin extends Omit<BackupSnapshot, 'ID' | 'Path' | 'SizeBytes' | 'Problem' | 'FilesTime'> {
+export interface SnapshotOrigin
+  extends Omit<BackupSnapshot, 'ID' | 'Path' | 'SizeBytes' | 'Problem' | 'FilesTime' | 'Chain'> {
   /** The snapshot is a dump, and its backup has saved files of the same replica before it. */
   readonly followsFiles?: boolean;
 }
@@ -34,6 +35,11 @@ const KINDS = ['files', 'dump', 'cluster', 'image'] as const;
  * keep the old one forever.
  */
 const FORMAT_VERSION = 1;
+
+/** The tag of the links of continuous backups, which `chains/link-tags.ts` encodes. */
+export const CHAIN_TAG = 'kind=chain';
+/** Links have their own version. It starts at 2, so that a release without them leaves them alone. */
+export const CHAIN_FORMAT_VERSION = 2;
 
 const requiredName = Type.String({ minLength: 1, description: 'a name' });
 const digits = Type.String({ pattern: '^[0-9]{1,9}$', description: 'a number' });
@@ -63,7 +69,19 @@ export const tagOf = (name: string, value: string | number) =>
  * host is the node's ID, because a replacement machine often has the same hostname.
  */
 export function backupOptions(origin: SnapshotOrigin): string[] {
-  const { Kind, ClusterID, NodeID, Hostname, Stack, Service, ServiceID, Slot, Volume, Time } = origin;
+  const { Kind, Service, Slot, Volume } = origin;
+  const fileNames = {
+    files: `${Volume}.tar`,
+    dump: `${Service}.${Slot}.dump`,
+    cluster: 'swarm.backup',
+    image: 'image.tar',
+  };
+  return snapshotOptions(origin, fileNames[Kind], originTags(origin));
+}
+
+/** Returns the tags for those fields of an origin that are set. */
+export function originTags(origin: Partial<SnapshotOrigin>): string[] {
+  const { Kind, ClusterID, Hostname, Stack, Service, ServiceID, Slot, Volume } = origin;
   const values = {
     kind: Kind,
     cluster: ClusterID,
@@ -82,15 +100,16 @@ export function backupOptions(origin: SnapshotOrigin): string[] {
     'after-reset': origin.IsAfterReset ? 'true' : undefined,
   };
   const tags = Object.entries(values).flatMap(([name, value]) => (value === undefined ? [] : [tagOf(name, value)]));
-  if (origin.followsFiles) tags.push(FOLLOWS_FILES_TAG);
-  const fileNames = {
-    files: `${Volume}.tar`,
-    dump: `${Service}.${Slot}.dump`,
-    cluster: 'swarm.backup',
-    image: 'image.tar',
-  };
+  return origin.followsFiles ? [...tags, FOLLOWS_FILES_TAG] : tags;
+}
+
+export function snapshotOptions(
+  { NodeID, Time }: Pick<SnapshotOrigin, 'NodeID' | 'Time'>,
+  fileName: string,
+  tags: readonly string[],
+): string[] {
   return [
-    `--stdin-filename=${fileNames[Kind]}`,
+    `--stdin-filename=${fileName}`,
     `--host=${NodeID}`,
     `--tag=${[RUCHE_TAG, ...tags].join(',')}`,
     // restic runs in UTC. Only the time orders the snapshots, and several can start within a second.
@@ -110,8 +129,8 @@ export interface ResticSnapshot {
 /** Returns why a snapshot must be neither restored nor deleted, if its tags are damaged or too new. */
 function findProblem(file: string, Kind: BackupSnapshot['Kind'], tags: URLSearchParams): string | undefined {
   const version = Number(tags.get('format') ?? 1);
-  if (version > FORMAT_VERSION)
-    return volumeDataError('stored-file-newer', { file, version, supported: FORMAT_VERSION }).message;
+  const supported = tags.get('kind') === 'chain' ? CHAIN_FORMAT_VERSION : FORMAT_VERSION;
+  if (version > supported) return volumeDataError('stored-file-newer', { file, version, supported }).message;
   const values = Object.fromEntries(tags);
   const violation = findViolation(commonTags, values) ?? findViolation(tagsOfKind[Kind], values);
   if (violation === undefined) return undefined;

@@ -13,6 +13,7 @@ import type { Log } from '../../base/index.ts';
 import {
   type CopyReview,
   commandOf,
+  isChainHolder,
   isStandbyHolder,
   keptCopyId,
   MIN_TRASH_MS,
@@ -234,7 +235,7 @@ export class NodeCopies {
     for (const { Trash } of trash.list().filter(({ Trash }) => Trash.Volume === name))
       await disposeOf('preview', () => trash.deleteIf(Trash.ID, () => !this.#isBeingRead(Trash.ID)));
     for (const { id } of snapshots.list().filter(({ recordId }) => recordId === mark?.ID))
-      await disposeOf('preview', () => snapshots.deleteIf(id, ({ holds }) => holds.length === 0));
+      await disposeOf('preview', () => snapshots.deleteIf(id, ({ holds }) => holds.every(isChainHolder)));
     await disposeOf('preview', () => volumes.deleteVolume(name));
   }
 
@@ -424,7 +425,7 @@ export class NodeCopies {
       form: snapshot.isFormerStandby ? 'former-standby' : ownForm,
       place: 'pool',
       time: snapshot.takenAt,
-      isHeld: snapshot.holds.length > 0,
+      isHeld: !snapshot.holds.every(isChainHolder),
       isInTrash: trashedAt !== undefined,
       trashedAt,
       trashStart,

@@ -1,4 +1,5 @@
 /** Chooses what a nearly full pool deletes. Whether a copy may be deleted at all is up to `decideDeletion`. */
+import { isChainHolder } from '../../model/index.ts';
 import type { LocalSnapshot } from '../pool/retention.ts';
 import type { PoolUsage, UserId } from '../pool/usage.ts';
 
@@ -16,7 +17,8 @@ export interface Candidate {
 
 /**
  * Returns the snapshots that have no holds and are not in the trash, in the order in which they are deleted for space.
- * The history of the volume that has grown most comes first.
+ * The history of the volume that has grown most comes first. The parents of continuous backups come last, because a full
+ * link must replace them. They are not exempt, because an outage of the storage would then fill the pool.
  *
  * @param now The wall time in milliseconds.
  */
@@ -25,10 +27,12 @@ export function orderHistories(snapshots: readonly LocalSnapshot[], usage: PoolU
     .filter(({ trashedAt }) => trashedAt === undefined)
     .sort((a, b) => a.takenAt - b.takenAt);
   const histories = [...Map.groupBy(oldestFirst, ({ recordId }) => recordId).values()];
-  return histories
+  const parents = oldestFirst.filter(({ holds }) => holds.length > 0 && holds.every(isChainHolder));
+  const unheld = histories
     .map((history) => ({ history, growth: countNewSamples(history, usage, now - GROWTH_PERIOD_MS) }))
     .sort((a, b) => b.growth - a.growth)
     .flatMap(({ history }) => thinningOrder(history.filter(({ holds }) => holds.length === 0)));
+  return [...unheld, ...parents];
 }
 
 /** Counts the samples that a volume has added since a time, or since its first snapshot if that is later. */

@@ -2,7 +2,7 @@
  * Corrects the output of `btrfs send` where `btrfs receive` would make a poor copy of it, or none. The format is defined
  * in fs/btrfs/send.h of Linux: a header, and then commands, each with a list of attributes.
  */
-import { failed } from '../errors.ts';
+import { failed, volumeDataError } from '../errors.ts';
 
 const STREAM_HEADER_BYTES = 17;
 /** A command starts with the length of its attributes (32 bits), its type (16 bits) and a checksum (32 bits). */
@@ -10,14 +10,30 @@ const COMMAND_HEADER_BYTES = 10;
 /** An attribute starts with its type and the length of its value, 16 bits each. */
 const ATTRIBUTE_HEADER_BYTES = 4;
 
-const COMMANDS = { setXattr: 13, removeXattr: 14, write: 15, fallocate: 23 } as const;
+/** A command of version 1 has at most 64 KiB. */
+const MAX_COMMAND_BYTES = 2 ** 16;
+const STREAM_HEADER = Buffer.from('btrfs-stream\0\x01\0\0\0', 'latin1');
+export const UUID_BYTES = 16;
+
+const COMMANDS = {
+  subvolume: 1,
+  snapshot: 2,
+  setXattr: 13,
+  removeXattr: 14,
+  write: 15,
+  clone: 16,
+  end: 21,
+  fallocate: 23,
+} as const;
 const ATTRIBUTES = {
+  uuid: 1,
   size: 4,
   xattrName: 13,
   path: 15,
   pathTo: 16,
   offset: 18,
   data: 19,
+  cloneUuid: 20,
   fallocateMode: 25,
 } as const;
 
@@ -116,6 +132,71 @@ export class SendStreamRewriter {
     const punch = previous === undefined ? [] : encodeHole(previous);
     return hole === undefined ? [...punch, frame] : punch;
   }
+}
+
+/**
+ * Yields one of several streams that follow each other, and reads no further.
+ *
+ * `btrfs receive` looks up the parent of a stream by its UUID, in the whole pool. A standby or another restore may have
+ * received the same snapshot there, and the jail lacks that one. Each UUID is therefore combined with `salt`.
+ *
+ * @param salt `UUID_BYTES` random bytes. All streams of one restore must get the same ones.
+ * @throws {RucheError} `stream-invalid`. `btrfs receive` would accept a stream that is cut off between two commands.
+ */
+export async function* extractStream(
+  chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
+  index: number,
+  salt: Uint8Array,
+): AsyncGenerator<Uint8Array> {
+  let current = 0;
+  let hasHeader = false;
+  let rest: Buffer = Buffer.alloc(0);
+  for await (const chunk of chunks) {
+    const input = Buffer.concat([rest, chunk]);
+    let start = 0;
+    let wantedStart = 0;
+    for (let frame = frameAt(input, start, hasHeader); frame !== undefined; frame = frameAt(input, start, hasHeader)) {
+      const type: number | undefined = hasHeader ? frame.readUInt16LE(4) : undefined;
+      start += frame.length;
+      hasHeader = type !== COMMANDS.end;
+      if (current !== index) wantedStart = start;
+      else if (type === COMMANDS.subvolume || type === COMMANDS.snapshot || type === COMMANDS.clone)
+        saltUuids(frame, salt);
+      if (type === COMMANDS.end && current++ === index) return yield input.subarray(wantedStart, start);
+    }
+    if (start > wantedStart) yield input.subarray(wantedStart, start);
+    rest = input.subarray(start);
+  }
+  throw invalidStream('it is incomplete');
+}
+
+const invalidStream = (reason: string) =>
+  volumeDataError('stream-invalid', { reason: `a stream is invalid: ${reason}` });
+
+/** Returns the header or the command at an offset, or `undefined` if its end has not arrived yet. */
+function frameAt(input: Buffer, start: number, isCommand: boolean): Buffer | undefined {
+  if (isCommand && input.length < start + COMMAND_HEADER_BYTES) return undefined;
+  const length = isCommand ? COMMAND_HEADER_BYTES + input.readUInt32LE(start) : STREAM_HEADER_BYTES;
+  if (length > MAX_COMMAND_BYTES) throw invalidStream('a command is too long');
+  if (input.length < start + length) return undefined;
+  const frame = input.subarray(start, start + length);
+  if (!isCommand && !frame.equals(STREAM_HEADER)) throw invalidStream('it does not have the format of btrfs');
+  return frame;
+}
+
+/** Changes the UUIDs of a command in place. It checks the old checksum first, so that the new one hides no damage. */
+function saltUuids(frame: Buffer, salt: Uint8Array): void {
+  const expected = frame.readUInt32LE(6);
+  frame.writeUInt32LE(0, 6);
+  if (checksum(frame) !== expected) throw invalidStream('a checksum is wrong');
+  for (let at = COMMAND_HEADER_BYTES; at + ATTRIBUTE_HEADER_BYTES <= frame.length;) {
+    const type = frame.readUInt16LE(at);
+    const value = frame.subarray(at + ATTRIBUTE_HEADER_BYTES).subarray(0, frame.readUInt16LE(at + 2));
+    if (type === ATTRIBUTES.uuid || type === ATTRIBUTES.cloneUuid)
+      value.set(value.map((byte, i) => byte ^ (salt[i] ?? 0)));
+    at += ATTRIBUTE_HEADER_BYTES + value.length;
+  }
+  frame.writeUInt32LE(checksum(frame), 6);
 }
 
 /** Reports whether the command between two offsets has a path of more than `MAX_PATH_BYTES`. */

@@ -92,6 +92,11 @@ interface IncomingStream {
   readonly input: AsyncIterable<Uint8Array>;
 }
 
+/** The last snapshot of some streams. It exists until it is disposed of. */
+export interface ReceivedChain extends Disposable {
+  readonly subvolume: string;
+}
+
 /** Gives each stream a new directory in the pool, and a jail in which it can write to nothing else. */
 export class Inbox {
   readonly #mountPoint: string;
@@ -116,15 +121,7 @@ export class Inbox {
     signal: AbortSignal,
     keep: (subvolume: string) => Promise<void>,
   ): Promise<void> {
-    // First delete what a crash has left. `btrfs receive` could mistake a leftover for the parent, because both have
-    // the same UUID.
-    await this.sweep();
-    const directory = await this.#lock.run(async () => {
-      await mkdir(this.#root, { recursive: true, mode: 0o700 });
-      const created = await mkdtemp(`${this.#root}/`);
-      this.#inUse.add(created);
-      return created;
-    });
+    const directory = await this.#createDirectory();
     try {
       const subvolume = await this.#unpack(directory, stream, signal);
       await keep(subvolume);
@@ -137,7 +134,50 @@ export class Inbox {
     }
   }
 
-  /** Deletes what failed streams have left. That runs in a jail too, because a killed receiver can still be changing its files. */
+  /**
+   * Receives a full stream, and the incremental ones that follow it, in one jail. Each builds on an earlier one, so that
+   * jail has nothing else. The pool's next sweep after the disposal deletes them.
+   *
+   * @param names The names that their subvolumes must have, in order.
+   * @throws {RucheError} `volume-operation-failed` if a stream is invalid.
+   */
+  async receiveChain(
+    names: readonly string[],
+    input: AsyncIterable<Uint8Array>,
+    signal: AbortSignal,
+  ): Promise<ReceivedChain> {
+    const directory = await this.#createDirectory();
+    using held = new DisposableStack();
+    held.defer(() => void this.#inUse.delete(directory));
+    const destination = join(directory, WRITABLE);
+    // The program opens a parent at the path that it has in the pool, so the jail has the destination at that path.
+    const pathInPool = relative(this.#mountPoint, destination);
+    await mkdir(destination);
+    await mkdir(join(directory, pathInPool), { recursive: true });
+    const target = join(JAIL_POOL, pathInPool);
+    const mounts: JailMount[] = [
+      { kind: 'bind', source: directory, target: JAIL_POOL, readOnly: true },
+      { kind: 'bind', source: destination, target, readOnly: false },
+    ];
+    await receiveInJail(mounts, ['btrfs', '-q', 'receive', '-m', JAIL_POOL, target], input, signal);
+    const subvolume = await requireSubvolumes(destination, names);
+    const hold = held.move();
+    return { subvolume, [Symbol.dispose]: () => hold.dispose() };
+  }
+
+  async #createDirectory(): Promise<string> {
+    // First delete what a crash has left. `btrfs receive` could mistake a leftover for the parent, because both have
+    // the same UUID.
+    await this.sweep();
+    return await this.#lock.run(async () => {
+      await mkdir(this.#root, { recursive: true, mode: 0o700 });
+      const created = await mkdtemp(`${this.#root}/`);
+      this.#inUse.add(created);
+      return created;
+    });
+  }
+
+  /** Deletes what chains and failed streams have left. That runs in a jail too, because a killed receiver can still be changing its files. */
   sweep(): Promise<void> {
     return this.#lock.run(async () => {
       const names = (await readdir(this.#root).catch(undefinedIfNotFound)) ?? [];
@@ -167,26 +207,31 @@ export class Inbox {
       await mkdir(join(directory, pathInPool), { recursive: true });
       mounts.push({ kind: 'bind', source: parentPath, target: join(JAIL_POOL, pathInPool), readOnly: true });
     }
-    const command = [
-      ...READ_ONLY_ROOT,
-      'nice',
-      ...LOW_PRIORITY,
-      'btrfs',
-      '-q',
-      'receive',
-      '-e',
-      '-m',
-      JAIL_POOL,
-      target,
-    ];
-    const status = await resultOf(streamProgram(inJail(mounts, command), { env: TOOL_ENVIRONMENT, input, signal }));
-    if (status.code !== 0) throw failed(`receiving the snapshot failed: ${describeExit(status)}`);
-    const [only, ...others] = await readdir(destination);
-    const subvolume = join(destination, name);
-    if (only !== name || others.length > 0 || !(await isSubvolume(subvolume)))
-      throw failed('the stream does not contain exactly the announced snapshot');
-    return subvolume;
+    const command = ['nice', ...LOW_PRIORITY, 'btrfs', '-q', 'receive', '-e', '-m', JAIL_POOL, target];
+    await receiveInJail(mounts, command, input, signal);
+    return await requireSubvolumes(destination, [name]);
   }
+}
+
+async function receiveInJail(
+  mounts: readonly JailMount[],
+  command: readonly string[],
+  input: AsyncIterable<Uint8Array>,
+  signal: AbortSignal,
+): Promise<void> {
+  const jailed = inJail(mounts, [...READ_ONLY_ROOT, ...command]);
+  const status = await resultOf(streamProgram(jailed, { env: TOOL_ENVIRONMENT, input, signal }));
+  if (status.code !== 0) throw failed(`receiving the snapshot failed: ${describeExit(status)}`);
+}
+
+/** Checks that a directory has exactly these names, and returns the path of the last one, which must be a subvolume. */
+async function requireSubvolumes(destination: string, names: readonly string[]): Promise<string> {
+  const found = new Set(await readdir(destination));
+  const last = names.at(-1);
+  const isExact = last !== undefined && found.size === names.length && names.every((name) => found.has(name));
+  if (!isExact || !(await isSubvolume(join(destination, last))))
+    throw failed('the stream does not contain exactly the announced snapshot');
+  return join(destination, last);
 }
 
 /**

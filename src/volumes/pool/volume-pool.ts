@@ -5,6 +5,8 @@ import { messageOf, type Random, Semaphore, sleep } from '../../base/index.ts';
 import { quoteCommand } from '../../model/index.ts';
 import { measureDisk, undefinedIfNotFound } from '../../os/index.ts';
 import { failed, refused } from '../errors.ts';
+import { SPACE_CHECK_MS as STREAM_CHECK_MS } from '../host/space.ts';
+import { counted, watchWhile } from '../streams.ts';
 import {
   countDeviceErrors,
   deleteSubvolume,
@@ -222,16 +224,24 @@ export class VolumePool {
   }
 
   /**
-   * Creates or grows the pool, so that it can take a copy of another node's data without deleting its own snapshots.
-   * Returns how many bytes it can take.
+   * Creates or grows the pool, so that it can take an untrusted stream of about `sizeBytes` without deleting its own
+   * snapshots. The result's input fails, or its signal aborts, when the stream takes more than the pool can spare.
    *
    * @throws {RucheError} `volume-operation-out-of-space` if there is not enough space.
    */
-  async requireSpareSpace(sizeBytes: number): Promise<number> {
+  async admitStream(sizeBytes: number, input: AsyncIterable<Uint8Array>, signal: AbortSignal) {
     await this.requireSpace(0);
-    const spareBytes = await this.measureSpareSpace(sizeBytes);
+    const limitBytes = await this.measureSpareSpace(sizeBytes);
     await this.requireSpace(sizeBytes);
-    return spareBytes;
+    let receivedBytes = 0;
+    const bounded = counted(input, (bytes) => {
+      receivedBytes += bytes;
+      if (receivedBytes > limitBytes)
+        throw refused('the stream is larger than the space that the volume pool can spare');
+    });
+    // A few bytes of a stream can allocate much space, and the node's own tasks write to the pool too.
+    const watch = watchWhile(this.#options.clock, STREAM_CHECK_MS, () => this.measureSpareSpace(0), signal);
+    return { ...watch, input: bounded };
   }
 
   /**

@@ -13,7 +13,6 @@ import { STACK_LABEL, type StandbyDifference, type StandbyInventory, standbyHold
 import { batched } from '../../os/index.ts';
 import { refused } from '../errors.ts';
 import { ledgerFormat } from '../formats/formats.ts';
-import { SPACE_CHECK_MS } from '../host/space.ts';
 import type { VolumeHost } from '../host/volume-host.ts';
 import { quoteFileName } from '../pool/btrfs.ts';
 import { dataOf } from '../pool/pooled-data.ts';
@@ -22,7 +21,7 @@ import { newSnapshotId } from '../pool/snapshot-store.ts';
 import { sendSnapshot } from '../pool/streams.ts';
 import type { VolumePool } from '../pool/volume-pool.ts';
 import { requireSafeLayout, type SnapshotHost } from '../snapshot-host.ts';
-import { counted, watchWhile } from '../streams.ts';
+import { watchWhile } from '../streams.ts';
 import type { ComparisonRequest, OperationStream, StandbyRequest, StreamRequest } from '../transport/operations.ts';
 import { SnapshotComparer } from './comparison.ts';
 import { type LedgerState, StandbyLedger } from './ledger.ts';
@@ -215,20 +214,12 @@ export class StandbyHost {
   }
 
   async #store(request: StreamRequest, input: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<void> {
-    const { pool, clock } = this.#options;
+    const { pool } = this.#options;
     const { volume, id, parentId, takenAt, sizeBytes } = request;
-    const limitBytes = await pool.requireSpareSpace(sizeBytes);
-    let receivedBytes = 0;
-    const bounded = counted(input, (bytes) => {
-      receivedBytes += bytes;
-      if (receivedBytes > limitBytes)
-        throw refused('the stream is larger than the space that the volume pool can spare');
-    });
-    // A few bytes of a stream can allocate much space, and the node's own tasks write to the pool too.
-    using watch = watchWhile(clock, SPACE_CHECK_MS, () => pool.measureSpareSpace(0), signal);
+    using admitted = await pool.admitStream(sizeBytes, input, signal);
     using parent = parentId === undefined ? undefined : await pool.snapshots.open(parentId);
-    const stream = { name: id, parentPath: parent?.path, input: bounded };
-    await pool.inbox.receive(stream, watch.signal, async (subvolume) => {
+    const stream = { name: id, parentPath: parent?.path, input: admitted.input };
+    await pool.inbox.receive(stream, admitted.signal, async (subvolume) => {
       await requireSafeLayout(subvolume);
       const { name, ...identity } = volume;
       const holds = [standbyHolder(volume.recordId)];

@@ -200,6 +200,14 @@ export type VolumeRequest =
   | ({ readonly operation: 'revert' } & RevertRequest)
   | ({ readonly operation: 'swap' } & SwapRequest);
 
+/** Announces the streams that restore one volume of a continuous backup. They are the input of the request. */
+export interface ChainRequest {
+  /** The names of their subvolumes. The first stream is a full one, and the last has the wanted state. */
+  readonly names: readonly string[];
+  /** The node refuses unless it can spare this much. */
+  readonly sizeBytes: number;
+}
+
 /** The requests that a node's `SnapshotHost` serves. */
 export type SnapshotRequest =
   | { readonly operation: 'snapshot-take'; readonly group: SnapshotGroup; readonly reason: SnapshotReason }
@@ -211,6 +219,8 @@ export type SnapshotRequest =
   | { readonly operation: 'snapshot-compare'; readonly ids: readonly string[] }
   | { readonly operation: 'snapshot-measure'; readonly id: string }
   | ({ readonly operation: 'snapshot-read' } & SnapshotReadRequest)
+  | ({ readonly operation: 'snapshot-read-chain' } & ChainRequest)
+  | ({ readonly operation: 'snapshot-stage-chain' } & ChainRequest & Staging)
   | ({ readonly operation: 'snapshot-clone'; readonly id: string } & Staging);
 
 export function isSnapshotRequest(request: NodeRequest): request is SnapshotRequest {
@@ -477,6 +487,7 @@ export const resultSchemas = {
   'snapshot-compare': Type.Boolean(),
   'snapshot-measure': sizeSchema,
   'snapshot-clone': receiptSchema,
+  'snapshot-stage-chain': receiptSchema,
   'standby-describe': inventorySchema,
   'standby-take': Type.Array(syncSnapshotSchema, { maxItems: MAX_LISTED_VOLUMES }),
   'standby-commit': Type.Object({ isAccepted: Type.Boolean(), inventory: inventorySchema }),

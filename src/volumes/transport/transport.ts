@@ -53,6 +53,7 @@ import type { FileListing } from '../project/file-set.ts';
 import { counted, resultOf } from '../streams.ts';
 import {
   type AdoptionRequest,
+  type ChainRequest,
   type CommitRequest,
   type CommitResponse,
   type ComparisonRequest,
@@ -348,6 +349,21 @@ export class VolumeTransport {
     return this.#result(nodeId, { operation: 'snapshot-clone', id, ...staging }, signal);
   }
 
+  /** Streams a local snapshot in the format of `btrfs send`, in full or as its differences from a parent. */
+  sendSnapshot(nodeId: NodeId, id: string, parentId: string | undefined, signal: AbortSignal): Bytes {
+    return this.#call(nodeId, { operation: 'standby-send', id, ...(parentId && { parentId }) }, signal);
+  }
+
+  /** Has a node receive the streams of a continuous backup, and stage the result. Returns the receipt for `swap`. */
+  stageChain(nodeId: NodeId, request: ChainRequest & Staging, streams: Bytes, signal: AbortSignal): Promise<string> {
+    return this.#result(nodeId, { operation: 'snapshot-stage-chain', ...request }, signal, streams);
+  }
+
+  /** Has a node receive the streams of a continuous backup, and streams a tar archive of the result. */
+  readChain(nodeId: NodeId, request: ChainRequest, streams: Bytes, signal: AbortSignal): Bytes {
+    return this.#call(nodeId, { operation: 'snapshot-read-chain', ...request }, signal, streams);
+  }
+
   /** Returns what a standby has of some volumes. Read it with `findCompleteCopy` or `standbyReport`. */
   describeStandby(nodeId: NodeId, recordIds: readonly string[], signal: AbortSignal): Promise<StandbyInventory> {
     return this.#result(nodeId, { operation: 'standby-describe', recordIds }, signal);
@@ -381,8 +397,7 @@ export class VolumeTransport {
     onBytes: (bytes: number) => void,
     signal: AbortSignal,
   ): Promise<void> {
-    const { id, parentId } = request;
-    const stream = this.#call(from, { operation: 'standby-send', id, ...(parentId && { parentId }) }, signal);
+    const stream = this.sendSnapshot(from, request.id, request.parentId, signal);
     await resultOf(this.#call(to, { operation: 'standby-receive', ...request }, signal, counted(stream, onBytes)));
   }
 

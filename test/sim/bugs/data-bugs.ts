@@ -1,7 +1,7 @@
 import { type LeaderJob, type Loop, putIfUnchanged } from '../../../src/control/index.ts';
 import { FENCING_DELAY_MS, type SnapshotHolder, type StandbyEntry } from '../../../src/model/index.ts';
 import type { LocalSnapshot } from '../../../src/volumes/index.ts';
-import { dataPlan, panicPlan, snapshotsPlan } from '../plan/named-plans.ts';
+import { continuousPlan, dataPlan, panicPlan, snapshotsPlan } from '../plan/named-plans.ts';
 import type { Plan, ScenarioEvent } from '../plan/plan.ts';
 import {
   backupAfterDeletion,
@@ -113,6 +113,22 @@ interface HoldInput {
 
 /** Bugs in the handling of volume records and snapshots. */
 export const dataBugs: readonly Bug[] = [
+  {
+    name: 'expiry-removes-full-links',
+    description: 'an expiry also deletes the full links, on which the kept states build',
+    plan: continuousPlan,
+    seams: () => ({
+      chainRepository: (restic) => ({
+        ...restic,
+        async listLinks(access, signal) {
+          const listing = await restic.listLinks(access, signal);
+          const fullIds = listing.links.flatMap(({ ID, parent }) => (parent === undefined ? ID : []));
+          await restic.remove(access, fullIds, signal);
+          return listing;
+        },
+      }),
+    }),
+  },
   {
     ...planStepBug(
       'existing-volume-ignored',

@@ -1,5 +1,5 @@
 import { latestRecord, listOperations } from '../../../src/control/index.ts';
-import { hasOperationEnded, isStandbyHolder, type StoredStack } from '../../../src/model/index.ts';
+import { hasOperationEnded, isChainHolder, isStandbyHolder, type StoredStack } from '../../../src/model/index.ts';
 import type { View } from '../../../src/store/index.ts';
 import { ms } from '../virtual/index.ts';
 import type { Host } from '../world/host.ts';
@@ -18,20 +18,24 @@ export const holdsMatchNeeds: Invariant = {
     'no pool deletes a snapshot that a release needs for its rollback, or the last state of any data, and no hold outlasts all needs',
   observe: (world) => {
     let lastNeededAt = 0;
+    let lastChainAt = 0;
     return {
       onTick: (view) => {
         const pools = [...world.hosts.values()].filter(({ data }) => data.pool.exists);
         if (pools.length === 0) return;
         const { now } = world.timeline;
         if (view === undefined || mayNeedSnapshots(view)) lastNeededAt = now;
+        if (view === undefined || view.count('backupChain') > 0) lastChainAt = now;
         const needed = [...(view?.list('stack') ?? [])].flatMap(snapshotsForRollback);
         const quietFrom = Math.max(lastNeededAt, ...Array.from(world.hosts.values(), (host) => host.faultFreeFrom));
+        const isLasting = (holder: string) =>
+          isStandbyHolder(holder) || (isChainHolder(holder) && now < lastChainAt + RELEASE_DEADLINE);
         for (const host of pools.filter((each) => world.daemon(each) !== undefined)) {
           const { pool } = host.data;
           // The deletions take effect after this tick, and the next one examines them.
           void host.data.maintainPool();
           checkDeletions(world, host, needed);
-          const held = [...pool.snapshots.values()].find(({ holds }) => !holds.every(isStandbyHolder));
+          const held = [...pool.snapshots.values()].find(({ holds }) => !holds.every(isLasting));
           if (held !== undefined && now > quietFrom + RELEASE_DEADLINE)
             world.fail(name, `${held.id} on ${host.name} is still held for ${held.holds.join(', ')}`);
         }

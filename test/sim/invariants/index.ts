@@ -4,6 +4,7 @@ import { acknowledgedWritesPersist } from './acknowledged-writes-persist.ts';
 import { brokenNodesContained } from './broken-nodes-contained.ts';
 import { budgetsHold } from './budgets-hold.ts';
 import { canariesStaySmall } from './canaries-stay-small.ts';
+import { chainsCanBeRestored } from './chains-can-be-restored.ts';
 import { clockStepsAreHarmless } from './clock-steps-are-harmless.ts';
 import { connectedNodesStayUp } from './connected-nodes-stay-up.ts';
 import { copiesAreConsistent } from './copies-are-consistent.ts';
@@ -76,6 +77,7 @@ export const invariants: readonly Invariant[] = [
   imagesOpenTheirData,
   holdsMatchNeeds,
   standbysAreSound,
+  chainsCanBeRestored,
   copiesAreConsistent,
   promisedFailoversHappen,
   uniqueAllocations,

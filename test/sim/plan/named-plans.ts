@@ -182,7 +182,14 @@ export const failoverPlan: Plan = {
   ],
 };
 
-/** The same with a service that starts first, so that two tasks write to the volume during each release. */
+function withContinuousBackups(plan: Plan, name: string): Plan {
+  return { ...plan, name, workload: { ...plan.workload, dataEveryMs: 15_000, isContinuous: true } };
+}
+
+export const continuousPlan = withContinuousBackups(snapshotsPlan, 'continuous');
+export const continuousFailoverPlan = withContinuousBackups(failoverPlan, 'continuous-failover');
+
+/** The plan `failover` with a service that starts first, so that two tasks write to the volume during each release. */
 const overlapPlan: Plan = {
   ...failoverPlan,
   name: 'overlap',
@@ -228,6 +235,8 @@ export const namedPlans: readonly Plan[] = [
   snapshotsPlan,
   standbyPlan,
   failoverPlan,
+  continuousPlan,
+  continuousFailoverPlan,
   panicPlan,
   outagesPlan,
   overlapPlan,

@@ -101,6 +101,8 @@ export const planSchema = Type.Object(
         hasSnapshots: Type.Optional(Type.Boolean()),
         /** Whether its services with snapshots usually have a standby too. */
         hasStandby: Type.Optional(Type.Boolean()),
+        /** Whether its services with snapshots have a continuous backup. */
+        isContinuous: Type.Optional(Type.Boolean()),
         /** Whether those services have leases, so that they fail over by themselves. */
         failsOver: Type.Optional(Type.Boolean()),
         /** Whether that stack has only one service, with a standby and `order: start-first`. */

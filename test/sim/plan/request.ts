@@ -134,6 +134,7 @@ const memberSchema = Type.Object(
     hasAnonymousVolume: Type.Optional(Type.Boolean()),
     hasSnapshots: Type.Optional(Type.Boolean()),
     hasStandby: Type.Optional(Type.Boolean()),
+    isContinuous: Type.Optional(Type.Boolean()),
     failsOver: Type.Optional(Type.Boolean()),
     isOnWorkers: Type.Optional(Type.Boolean()),
   },

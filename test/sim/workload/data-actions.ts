@@ -87,8 +87,9 @@ function decide(
   if (kind === 'backup') return service && backupRequest(view, service, { ID: id, CopiesFiles: true }, now);
   if (kind === 'restore' || kind === 'load') {
     const Kind = kind === 'restore' ? 'files' : 'dump';
-    const snapshots = world.data.snapshots
-      .filter(({ Slot }) => Slot === slot)
+    const snapshots = world.data
+      .listBackups()
+      .filter(({ Slot, Chain }) => Slot === slot && (kind === 'restore' || Chain === undefined))
       .slice(-1)
       .map((snapshot) => ({ ...snapshot, Kind }) as const);
     return operationCreation(view, id, planRestore(view, { snapshots, node, name: undefined, copies }), now);

@@ -229,7 +229,10 @@ export function generateDataActions(
   for (let atMs = 500; atMs < faultPhaseMs; atMs += 1 + random.below(2 * dataEveryMs)) {
     const roll = events.length === 0 ? 0 : random.below(100);
     if (roll < 35) {
-      const services = drawMembers(workload, random);
+      const members = drawMembers(workload, random);
+      const services = members.map((each) =>
+        workload.isContinuous ? { ...each, isContinuous: each.hasSnapshots === true } : each,
+      );
       events.push({ atMs, stack: { kind: 'deploy', stack: DATA_STACK, services } });
     } else if (roll < 43 && hasSnapshots)
       events.push({ atMs, stack: { kind: 'rollback', stack: DATA_STACK, withData: true } });

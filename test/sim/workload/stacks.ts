@@ -240,6 +240,7 @@ export function requestOf(stack: string, members: readonly StackMember[]): Stack
           }),
           ...(hasSnapshots !== undefined && { 'ruche.volume.snapshots': hasSnapshots ? '1h' : 'off' }),
           ...(hasStandby && { 'ruche.volume.standby': '5s' }),
+          ...(member.isContinuous !== undefined && { 'ruche.backup.schedule': member.isContinuous ? '10s' : 'off' }),
           ...(hasStandby && !failsOver && { 'ruche.unreachable.action': 'keep' }),
           ...(spec.UpdateConfig?.Order === 'start-first' &&
             TaskTemplate.ContainerSpec?.Mounts && { [OVERLAP_LABEL]: 'always' }),

@@ -29,6 +29,7 @@ import {
 import type { HostState } from '../../../src/rpc/index.ts';
 import type { View } from '../../../src/store/index.ts';
 import {
+  ChainRunner,
   type CopyTransport,
   isInPool,
   requireRecordedData,
@@ -38,11 +39,12 @@ import {
 } from '../../../src/volumes/index.ts';
 import type { Micros } from '../virtual/index.ts';
 import { UPGRADED_ENTRY } from '../workload/databases.ts';
+import { ChainRepository, SIMULATED_HOUR_MS, simulatedChainIo } from './chains.ts';
 import type { Host } from './host.ts';
 import { volumeNamesOf } from './host-volumes.ts';
 import type { JobEnvironment } from './leader-jobs.ts';
 import type { Seams } from './seams.ts';
-import { simulatedStandbyTransport } from './standby.ts';
+import { type CallVolumes, simulatedStandbyTransport } from './standby.ts';
 
 const MAX_LATENCY_MS = 500;
 /** The trash keeps a copy for 100 seconds instead of seven days, so that some expire within a run. */
@@ -78,6 +80,7 @@ export class ClusterData {
   /** What each operation has last staged from a standby's copy, by operation and volume. */
   readonly clones = new Map<string, readonly number[]>();
   readonly snapshots: SimulatedSnapshot[] = [];
+  readonly chains = new ChainRepository();
   /** The entries that have vanished from the host that wrote them, because its disk went back to an image. */
   readonly lostWithDisk = new Set<number>();
   /** Set once an older state of the cluster has been restored. The nodes can then have other data than the store says. */
@@ -98,10 +101,18 @@ export class ClusterData {
     this.#probeHost = probeHost;
   }
 
+  /** Returns the archives and the states of chains, oldest first. */
+  listBackups(): BackupSnapshot[] {
+    const states = this.chains.list();
+    return states.length === 0
+      ? this.snapshots
+      : [...this.snapshots, ...states].sort((a, b) => a.Time.localeCompare(b.Time));
+  }
+
   leaderIo(
     { clock, random }: JobEnvironment,
     manager: () => Pick<Manager, 'view' | 'storeNow'>,
-    { sourceCheck, standbyTransport, hostProbe }: Seams,
+    { sourceCheck, standbyTransport, hostProbe, chainRepository }: Seams,
   ): VolumeIo {
     const view = () => manager().view();
     const connect = async (nodeId: NodeId, signal: AbortSignal) => {
@@ -186,10 +197,11 @@ export class ClusterData {
     };
     const sourceOf = ({ Spec: { Source, Target } }: StepInput) => (Source.Kind === 'node' ? Source : Target).NodeID;
 
-    const syncs = simulatedStandbyTransport(
-      { clock, random },
-      (nodeId, signal, work) => call(nodeId, signal, (host) => work(host.data, (name) => isInUse(host, name))),
-      (receipt, entries) => this.clones.set(receipt, entries),
+    const callVolumes: CallVolumes = (nodeId, signal, work) =>
+      call(nodeId, signal, (host) => work(host.data, (name) => isInUse(host, name)));
+    const chainIo = simulatedChainIo({ clock, random }, callVolumes, this.chains);
+    const syncs = simulatedStandbyTransport({ clock, random }, callVolumes, (receipt, entries) =>
+      this.clones.set(receipt, entries),
     );
     const standbyOptions = { clock, manager, transport: standbyTransport(syncs) };
     const standby = new StandbyRunner(standbyOptions);
@@ -204,7 +216,10 @@ export class ClusterData {
           return (await read(NodeID, name, signal)).entries;
         }),
       unpack: (restore, signal) =>
-        stage(restore, signal, async (_name, at) => saved(sourceAs('snapshot', restore).Snapshots[at]?.ID)),
+        stage(restore, signal, async (_name, at) => {
+          const snapshot = sourceAs('snapshot', restore).Snapshots[at];
+          return snapshot?.Chain === undefined ? saved(snapshot?.ID) : this.chains.receive(snapshot.ID).entries;
+        }),
       clone: (restore, signal) =>
         stage(restore, signal, async (name, at) => {
           const { NodeID, SnapshotIDs } = sourceAs('local-snapshot', restore);
@@ -307,6 +322,13 @@ export class ClusterData {
       checks: transport,
       operations,
       backups,
+      chains: new ChainRunner({
+        ...chainIo,
+        restic: chainRepository(chainIo.restic),
+        clock,
+        manager,
+        hourMs: SIMULATED_HOUR_MS,
+      }),
       takeSnapshots,
       comparisons: {
         compareSnapshots: (nodeId, ids, signal) => call(nodeId, signal, ({ data }) => data.hasChangedSince(ids)),
@@ -321,7 +343,7 @@ export class ClusterData {
       retire: syncs.retire,
       stackVolumes,
       clones: {
-        listBackups: async () => this.snapshots,
+        listBackups: async () => this.listBackups(),
         async *runCommand(nodeId, _request, signal) {
           yield await call(nodeId, signal, () => new TextEncoder().encode('checked\nruche-check-status=0\n'));
         },

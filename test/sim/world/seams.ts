@@ -5,6 +5,7 @@ import type { Engine } from '../../../src/engine/index.ts';
 import type { Manager, QueryManager } from '../../../src/manager/index.ts';
 import type { VolumeCheck } from '../../../src/model/index.ts';
 import type { AgentMessage, HostState, ManagerMessage } from '../../../src/rpc/index.ts';
+import type { ChainRunnerOptions } from '../../../src/volumes/chains/runner.ts';
 import type { SnapshotStorage, StandbyTransport, VolumeMark } from '../../../src/volumes/index.ts';
 import type { RecoveredState, SyncPoint, WriteAheadLog } from '../../../src/wal/index.ts';
 import type { JobEnvironment } from './leader-jobs.ts';
@@ -36,6 +37,8 @@ export interface Seams {
   readonly sourceCheck: (check: VolumeCheck) => VolumeCheck;
   /** Wraps the calls with which the leader updates a standby. */
   readonly standbyTransport: (transport: StandbyTransport) => StandbyTransport;
+  /** Wraps the calls with which the leader stores and deletes the links of continuous backups. */
+  readonly chainRepository: (restic: ChainRunnerOptions['restic']) => ChainRunnerOptions['restic'];
   /** Intercepts whether the host of a lost primary responds. */
   readonly hostProbe: (state: HostState) => HostState;
   /** Intercepts a message before it is encoded. Returning `undefined` drops it silently. */
@@ -72,6 +75,7 @@ export const defaultSeams: Seams = {
   snapshotStorage: identity,
   sourceCheck: identity,
   standbyTransport: identity,
+  chainRepository: identity,
   hostProbe: identity,
   toAgent: identity,
   toManager: identity,

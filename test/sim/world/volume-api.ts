@@ -101,7 +101,7 @@ export function simulatedVolumesPort(world: World, clock: Clock, random: Random)
         return view === undefined ? [] : data.takeSnapshots(snapshotGroupOf(view, records), 'manual');
       }),
     purgeCopies: (nodeId, ids, signal) => call(nodeId, signal, ({ data }) => data.purge(ids)),
-    listSnapshots: async () => world.data.snapshots,
+    listSnapshots: async () => world.data.listBackups(),
     findRecentListing: () => undefined,
   } satisfies Partial<VolumesPort>;
 }

@@ -14,7 +14,7 @@ import {
   type RevisionService,
 } from '../../../model/index.ts';
 import { invalid } from '../../http/errors.ts';
-import { chooseByTime, currentUntil, MAX_STATE_AGE_MS } from '../volumes/choice/by-time.ts';
+import { chooseByTime, isCloseEnough, MAX_STATE_AGE_MS } from '../volumes/choice/by-time.ts';
 import { availableBackups, type SnapshotCatalog } from '../volumes/choice/catalog.ts';
 import { findGroupInstant } from '../volumes/choice/stack-state.ts';
 
@@ -44,8 +44,7 @@ export async function chooseDataAt(
   if (records.length === 0) return { snapshots, obstacles: new Map() };
 
   const { Snapshots, Missing } = await catalog.local();
-  const isRecent = (snapshot: BackupSnapshot) =>
-    Date.parse(at) - Date.parse(currentUntil(snapshot)) <= MAX_STATE_AGE_MS;
+  const isRecent = (snapshot: BackupSnapshot) => isCloseEnough(catalog, snapshot, at, MAX_STATE_AGE_MS);
   // A silent node may have a better state, which `chooseByTime` then reports.
   const isComplete = !records.some((record) => Missing.some(({ NodeID }) => NodeID === record.NodeID));
   const instant = isComplete ? findGroupInstant(Snapshots, records, at) : undefined;

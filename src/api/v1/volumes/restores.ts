@@ -12,6 +12,7 @@ import {
   type BackupSnapshot,
   describeUnverified,
   isLocalSnapshotId,
+  type NodeId,
   nameOf,
   newId,
   type Permissions,
@@ -31,7 +32,7 @@ import { json, prefetchFirst } from '../../http/response.ts';
 import { findObject } from '../../lookup/objects.ts';
 import { commit, consistentView } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
-import { requireVolumes } from '../../volumes-port.ts';
+import { requireVolumes, type VolumesPort } from '../../volumes-port.ts';
 import type { Handlers } from '../handlers.ts';
 import { warningFields } from '../warnings.ts';
 import { admitExport } from './exports.ts';
@@ -95,12 +96,30 @@ async function exportSnapshot(ports: ApiPorts, exchange: Exchange, exports: Set<
   const view = await consistentView(ports.swarm, signal);
   authorizeReading(view, exchange, snapshot);
   admitExport(exports, exchange, 'snapshots');
-  const content =
-    snapshot.Local === undefined
-      ? requireVolumes(ports).readSnapshot(repositoryAccess(view), snapshot, signal)
-      : requireVolumes(ports).readLocalSnapshot(findObject(view, 'node', snapshot.NodeID).ID, snapshot.ID, signal);
-  const chunks = await prefetchFirst(content);
+  const chunks = await prefetchFirst(readContent(requireVolumes(ports), view, snapshot, signal));
   return { kind: 'stream', status: 200, contentType: 'application/octet-stream', chunks } as const;
+}
+
+function readContent(volumes: VolumesPort, view: View, snapshot: BackupSnapshot, signal: AbortSignal) {
+  if (snapshot.Local !== undefined)
+    return volumes.readLocalSnapshot(findObject(view, 'node', snapshot.NodeID).ID, snapshot.ID, signal);
+  if (snapshot.Chain === undefined) return volumes.readSnapshot(repositoryAccess(view), snapshot, signal);
+  return volumes.readChainState(repositoryAccess(view), snapshot, chooseReceiver(view, snapshot), signal);
+}
+
+/** Returns the node that receives a chain for an export. Another worker must not get to see the data. */
+function chooseReceiver(view: View, { NodeID, VolumeIDs = [] }: BackupSnapshot): NodeId {
+  const holderIds = [...VolumeIDs.flatMap((id) => view.get('volumeRecord', id)?.NodeID ?? []), NodeID];
+  const nodes = [
+    ...holderIds.flatMap((id) => view.get('node', id) ?? []),
+    ...view.find('node', 'has', 'managerStatus'),
+  ];
+  const receiver = nodes.find(
+    ({ Status, Description }) => Status.State === 'ready' && !Description?.Internal?.PoolUnsupported,
+  );
+  if (receiver === undefined)
+    throw invalid("a continuous backup needs btrfs on a manager or on the volume's node; choose an archive instead");
+  return receiver.ID;
 }
 
 /** This precedes the plan, whose errors describe the services and the volumes of that stack. */

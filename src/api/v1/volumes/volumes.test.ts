@@ -27,6 +27,7 @@ let localSnapshots: ReportedSnapshot[] = [];
 let forged: ReportedSnapshot[] = [];
 
 const volumes: VolumesPort = {
+  readChainState: () => expect.unreachable(),
   compareFiles: () => expect.unreachable(),
   serveTransfer: () => expect.unreachable(),
   checkVolumes: async () => [{ problem: 'missing' }],

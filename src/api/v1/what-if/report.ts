@@ -29,6 +29,7 @@ import {
   restartPolicy,
   type Service,
 } from '../../../model/index.ts';
+import { backupAgeOf } from '../../../status/index.ts';
 import type { View } from '../../../store/index.ts';
 import type { DomainAnalysis } from './domains.ts';
 import { type PredictionWithStandbys, type Relocation, relocationsOf } from './standbys.ts';
@@ -87,16 +88,23 @@ function describeService(outcome: ServiceOutcome, nodeName: (id: NodeId) => stri
 }
 
 /** Lists what a scenario breaks, with the critical risks first. */
-export function findRisks(view: View, { quorum, services, relocations }: PredictionWithStandbys): Risk[] {
+export function findRisks(view: View, { quorum, services, relocations, now }: PredictionWithStandbys): Risk[] {
   const risks = services.toSorted(byName).flatMap((outcome) => {
     const own = relocationsOf(relocations, outcome.service);
-    return [...serviceRisks(outcome, quorum.holds, own), ...failoverRisks(outcome, own)];
+    const ageMs = backupAgeOf(view, outcome.service, now);
+    const ofService = serviceRisks(outcome, quorum.holds, own).map((risk) => withBackupAge(risk, ageMs));
+    return [...ofService, ...failoverRisks(outcome, own)];
   });
   return [
     ...quorumRisks(view, quorum),
     ...risks.filter(({ Critical }) => Critical),
     ...risks.filter(({ Critical }) => !Critical),
   ];
+}
+
+function withBackupAge(risk: Risk, ageMs: number | undefined): Risk {
+  if (risk.Kind !== 'data' || ageMs === undefined) return risk;
+  return { ...risk, Message: `${risk.Message}; its backup lacks the writes of the last ${formatCopyAge(ageMs)}` };
 }
 
 /** Lists the services whose availability budget keeps tasks on the drained nodes. */

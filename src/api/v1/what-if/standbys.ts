@@ -28,6 +28,8 @@ export interface Relocation {
 
 export interface PredictionWithStandbys extends Prediction {
   readonly relocations: readonly Relocation[];
+  /** The store time of the prediction. */
+  readonly now: ProtectionSource['now'];
 }
 
 /** Predicts a scenario in which each standby is promoted if possible. The result has only the services that count for drains, and that the caller may see. */
@@ -57,6 +59,7 @@ export function* predictWithStandbys(
   });
   const { quorum, services } = yield* forecast.predict({ ...scenario, relocations: planners });
   return {
+    now,
     quorum,
     // All services compete for the nodes, but a user learns only what happens to their own.
     services: services.filter(

@@ -227,9 +227,10 @@ export async function listBackups(flags: ConnectionOptions & ListFlags): Promise
 }
 
 /** A service that was created again, as from the trash, has taken no backup yet. The oldest backup of its volumes counts then. */
-function savedDataOf({ Name, State, SucceededAt, Snapshots }: BackupStatus, records: readonly VolumeRecordInfo[]) {
-  if (State !== 'none' || SucceededAt !== undefined)
-    return { volumes: Snapshots.flatMap(({ Volumes }) => Volumes), savedAt: SucceededAt };
+function savedDataOf(status: BackupStatus, records: readonly VolumeRecordInfo[]) {
+  const { Name, SucceededAt, SavedUntil = SucceededAt, Snapshots } = status;
+  if (Snapshots.length > 0 || SucceededAt !== undefined)
+    return { volumes: Snapshots.flatMap(({ Volumes }) => Volumes), savedAt: SavedUntil };
   const saved = records.filter((record) => record.LastBackup !== undefined && usersOf(record).includes(Name));
   const [savedAt] = saved.flatMap(({ LastBackup }) => LastBackup?.Time ?? []).sort();
   return { volumes: saved.map((record) => record.Name), savedAt };

@@ -84,17 +84,19 @@ function describeLocation(local: BackupSnapshot['Local']): string {
 
 function printSnapshots(snapshots: readonly BackupSnapshot[]): void {
   const hasSeveralClusters = new Set(snapshots.map(({ ClusterID }) => ClusterID)).size > 1;
-  const rows = snapshots.map(({ ID, Time, Kind, Service, Slot, Volume, Hostname, SizeBytes, ClusterID, Local }) => [
-    shortId(ID),
-    // With whole seconds, `--at` and this time would choose the snapshot before.
-    new Date(Time).toISOString(),
-    Service === undefined ? '-' : `${Service}${Slot ? `.${Slot}` : ''}`,
-    Volume ?? (Kind === 'cluster' ? '(cluster state)' : `(${Kind})`),
-    Hostname || '-',
-    Local === undefined ? formatBytes(SizeBytes) : '-',
-    `${describeLocation(Local)}${Local?.IsUnverified ? ', unverified' : ''}`,
-    ...(hasSeveralClusters ? [shortId(ClusterID)] : []),
-  ]);
+  const rows = snapshots.map(
+    ({ ID, Time, Kind, Service, Slot, Volume, Hostname, SizeBytes, ClusterID, Local, Chain }) => [
+      shortId(ID),
+      // With whole seconds, `--at` and this time would choose the snapshot before.
+      new Date(Time).toISOString(),
+      Service === undefined ? '-' : `${Service}${Slot ? `.${Slot}` : ''}`,
+      Volume ?? (Kind === 'cluster' ? '(cluster state)' : `(${Kind})`),
+      Hostname || '-',
+      Local === undefined ? formatBytes(SizeBytes) : '-',
+      `${describeLocation(Local)}${Chain ? ' (continuous)' : ''}${Local?.IsUnverified ? ', unverified' : ''}`,
+      ...(hasSeveralClusters ? [shortId(ClusterID)] : []),
+    ],
+  );
   printTable(
     ['SNAPSHOT', 'TIME', 'REPLICA', 'VOLUME', 'NODE', 'SIZE', 'LOCATION', ...(hasSeveralClusters ? ['CLUSTER'] : [])],
     rows,

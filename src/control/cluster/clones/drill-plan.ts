@@ -145,8 +145,10 @@ function newestBackupOf(view: View, spec: ServiceSpec, snapshots: readonly Backu
       (snapshot.Kind === 'dump' || !rebuildsVolumes(spec));
     const ofVolume = snapshots.filter(isOfVolume).sort((a, b) => compareText(a.Time, b.Time));
     const [files, dump] = ['files', 'dump'].map((kind) => ofVolume.findLast(({ Kind }) => Kind === kind));
-    // A backup takes its dump after its archives.
-    const hasNewerDump = dump !== undefined && (files === undefined || Date.parse(dump.Time) >= Date.parse(files.Time));
+    // A backup takes its dump after its archives. The states of a continuous backup since then do not replace it.
+    const archive = ofVolume.findLast(({ Kind, Chain }) => Kind === 'files' && Chain === undefined);
+    const hasNewerDump =
+      dump !== undefined && (archive === undefined || Date.parse(dump.Time) >= Date.parse(archive.Time));
     if (files !== undefined && (!hasNewerDump || archived.has(name))) newest.set(name, files);
     if (hasNewerDump) newest.set(undefined, dump);
   }

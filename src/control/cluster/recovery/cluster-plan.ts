@@ -34,6 +34,7 @@ import { latestRecord } from '../../stacks/deployment/index.ts';
 import { isOfGlobalService, servicesOfRecord } from '../../volumes/records/index.ts';
 import { currentImages, imagesToReplicate } from '../image-catalog/index.ts';
 import { type PlannedRecovery, planRecoveries, snapshotsOfRecord } from './data-plan.ts';
+import { withKnownRevisions } from './known-revisions.ts';
 
 export interface ClusterRestorePlan {
   readonly spec: ClusterRestore['Spec'];
@@ -65,14 +66,15 @@ export function chooseState(snapshots: readonly BackupSnapshot[], clusterId = ''
  * Decides what is restored together with a backup of the state.
  *
  * @param view The content of that backup.
- * @param snapshots The snapshots of its cluster, oldest first.
+ * @param available The snapshots of its cluster, oldest first.
  * @throws {RucheError} `volume-operation-impossible`
  */
 export function planClusterRestore(
   view: View,
   request: Pick<ClusterRestore['Spec'], 'Location' | 'SavedAt' | 'IsRehearsal'>,
-  snapshots: readonly BackupSnapshot[],
+  available: readonly BackupSnapshot[],
 ): ClusterRestorePlan {
+  const { snapshots, warnings: ofRevisions } = withKnownRevisions(view, request.SavedAt, available);
   const { recoveries, warnings: ofRecoveries } = planRecoveries(
     view,
     [...view.list('volumeRecord')],
@@ -98,6 +100,7 @@ export function planClusterRestore(
   });
   const unsavedImages = [...current].filter(([id]) => !archives.has(id));
   const warnings = [
+    ...ofRevisions,
     ...dataWarnings,
     ...completedGlobalJobs(view).map(globalJobWarning),
     ...unsavedImages.map(([, name]) =>

@@ -227,7 +227,9 @@ function branchWarnings(record: VolumeRecord, backup: BackupSnapshot | undefined
   ];
 }
 
-function sizeWarnings(name: string, history: readonly BackupSnapshot[]): string[] {
+function sizeWarnings(name: string, backups: readonly BackupSnapshot[]): string[] {
+  // The size of a state in a chain is only an upper bound.
+  const history = backups.filter(({ Chain }) => Chain === undefined);
   const [newest, previous] = history.filter(({ Kind }) => Kind === history.at(-1)?.Kind).reverse();
   const VolumeBytes = history.findLast(({ Kind }) => Kind === 'files')?.SizeBytes ?? 0;
   if (newest?.Kind === 'dump' && isImplausiblySmall({ ...newest, VolumeBytes }))

@@ -31,7 +31,7 @@ import {
 import { recoveryCreation, recoveryRetry } from './writes.ts';
 
 /** These objects describe operations and copies on the lost machines. */
-const OBSOLETE_TABLES = ['volumeOperation', 'volumeHold', 'recovery', 'replicatedImage'] as const;
+const OBSOLETE_TABLES = ['volumeOperation', 'volumeHold', 'recovery', 'replicatedImage', 'backupChain'] as const;
 const INTERRUPTION = 'the cluster was restored from a backup';
 
 function* removals(table: WritableTable, objects: Iterable<{ readonly ID: string }>): Generator<Transaction> {

@@ -11,7 +11,7 @@ export {
 } from './backup-plan.ts';
 export { storedError } from './errors.ts';
 export { findMissingBackups, lastBackupFrom, missingSnapshotsUpdate } from './lost-snapshots.ts';
-export { isLockAbandoned, maintainerUpdate } from './maintainer.ts';
+export { isLockAbandoned, maintainerRelease, maintainerUpdate } from './maintainer.ts';
 export { type MaintenanceIo, type MaintenanceResult, maintenanceJob, verificationUpdate } from './maintenance-job.ts';
 export {
   type BackupState,

@@ -24,6 +24,14 @@ export function maintainerUpdate(view: View, NodeID: NodeId, Hostname: string): 
   return putIfUnchanged('backupRepository', { ...repository, Internal: { ...repository.Internal, Maintainer } });
 }
 
+/** Returns the transaction that forgets the maintainer, whose restic has removed its lock. */
+export function maintainerRelease(view: View): Transaction {
+  const repository = findRepository(view);
+  if (repository?.Internal.Maintainer === undefined) return allOf([]);
+  const { Maintainer: _released, ...Internal } = repository.Internal;
+  return putIfUnchanged('backupRepository', { ...repository, Internal });
+}
+
 /**
  * Reports whether an exclusive lock with this hostname was left by a former leader whose restic is no longer running.
  * The caller must be the leader, and must not be running any maintenance itself.

@@ -74,15 +74,13 @@ export function maintenanceJob(io: MaintenanceIo): LeaderJob<MaintenanceInput, M
 
 function recordMaintenance(view: View, outcome: JobOutcome<MaintenanceResult>, now: Instant): Transaction {
   const repository = requireRepository(view);
-  const { Verification, Damage: known, Checks = 0, Maintainer, ...kept } = repository.Internal;
+  const { Verification, Damage: known, Checks = 0, ...kept } = repository.Internal;
   const hasFailed = outcome.kind === 'failed';
   const Damage = hasFailed ? known : outcome.result.damage;
   const UnprunedSnapshots = hasFailed ? 0 : (outcome.result.unprunedSnapshots ?? 0);
   const MissingBackups = hasFailed ? [] : (outcome.result.missingBackups ?? []).slice(0, MAX_LISTED_BACKUPS);
   const Internal = {
     ...kept,
-    // After a failure, the repository may still have the lock of this manager or of a former leader.
-    ...(hasFailed && Maintainer && { Maintainer }),
     Maintenance: {
       At: now,
       ...(hasFailed && { Error: storedError(outcome.error) }),

@@ -29,6 +29,8 @@ export const OVERDUE_GRACE_MS = 30 * 60_000;
 
 /** The minimum interval between the backups of the cluster state that changes trigger. */
 const MIN_STATE_INTERVAL_MS = 60_000;
+/** A recovery uses the newest states of a continuous backup only with a saved state that has their revision. */
+const MIN_CONTINUOUS_STATE_INTERVAL_MS = 5_000;
 
 export function findRepository(view: View): BackupRepository | undefined {
   return view.get('backupRepository', BACKUP_REPOSITORY_ID);
@@ -126,7 +128,8 @@ export function backupStateOf(view: View, subject: string): BackupState | undefi
   if (Attempt === undefined) return { ...state, dueAt: repository.Internal.SetAt, overdueAt };
   const changedAt = lastChangeAt(view);
   if (changedAt <= Attempt.StartedAt) return { ...state, dueAt, overdueAt };
-  const afterChange = Math.max(changedAt, Attempt.FinishedAt + MIN_STATE_INTERVAL_MS);
+  const intervalMs = view.count('backupChain') > 0 ? MIN_CONTINUOUS_STATE_INTERVAL_MS : MIN_STATE_INTERVAL_MS;
+  const afterChange = Math.max(changedAt, Attempt.FinishedAt + intervalMs);
   return { ...state, dueAt: Math.min(dueAt, afterChange), overdueAt };
 }
 

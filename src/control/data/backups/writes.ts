@@ -42,11 +42,13 @@ export function repositoryUpdate(view: View, settings: RepositorySettings | unde
   const { Location } = settings.Spec;
   // The same repository still has the same damage and the same locks.
   const previous = stored?.Spec.Location === Location && !settings.isEmpty ? stored : undefined;
-  const { Damage, Checks, Maintainer } = previous?.Internal ?? {};
+  const { Damage, Checks, Maintainer, ChainExpiry } = previous?.Internal ?? {};
   const findings = {
     ...(Damage && { Damage }),
     ...(Checks !== undefined && { Checks }),
     ...(Maintainer && { Maintainer }),
+    // New credentials may allow deletions, so the expiry is repeated.
+    ...(ChainExpiry && { ChainExpiry: { HasLinks: ChainExpiry.HasLinks } }),
   };
   const Internal = { Revision: 0, Credentials: settings.Credentials, SetAt: now, ...findings };
   const object = { ...(stored ?? { ID, ...initialMeta(view, now) }), Spec: settings.Spec, Internal };

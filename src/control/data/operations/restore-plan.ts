@@ -303,8 +303,8 @@ function requireOneOrigin(first: BackupSnapshot, other: BackupSnapshot): void {
 }
 
 function sourceOf(view: View, first: BackupSnapshot, snapshots: readonly BackupSnapshot[]): VolumeSource {
-  if (first.Local === undefined)
-    return { Kind: 'snapshot', Snapshots: snapshots.map(({ ID, Path, SizeBytes }) => ({ ID, Path, SizeBytes })) };
+  const fileOf = ({ ID, Path, SizeBytes, Chain }: BackupSnapshot) => ({ ID, Path, SizeBytes, ...(Chain && { Chain }) });
+  if (first.Local === undefined) return { Kind: 'snapshot', Snapshots: snapshots.map(fileOf) };
   const node = view.get('node', first.NodeID);
   if (node === undefined) throw impossible(`${first.Hostname}, which had the snapshot, was removed`);
   return { Kind: 'local-snapshot', NodeID: node.ID, SnapshotIDs: snapshots.map(({ ID }) => ID) };

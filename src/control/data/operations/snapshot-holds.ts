@@ -6,6 +6,8 @@
  */
 import { compareText } from '../../../base/index.ts';
 import {
+  type BackupChain,
+  chainHolder,
   isChangingData,
   type NodeId,
   type ReleaseSnapshot,
@@ -81,11 +83,18 @@ function needsOfRecord(record: VolumeRecord): Need[] {
   return [record.NodeID, ...standbysOf(record)].map((nodeId) => ({ name: standbyHolder(record.ID), nodeId, ids: [] }));
 }
 
+function needsOfChain({ Spec: { Tip } }: BackupChain): Need[] {
+  if (Tip === undefined) return [];
+  const nodeId = Tip.Source.NodeID;
+  return [Tip.Hourly, Tip.Newest].map((state) => ({ name: chainHolder(state), nodeId, ids: state.SnapshotIDs }));
+}
+
 /** Returns everything in the stored state that needs snapshots on a node, sorted by name. */
 function snapshotHolders(view: View, nodeId: string): SnapshotHolder[] {
   const needs = [
     ...[...view.list('volumeOperation')].flatMap(needsOfOperation),
     ...[...view.list('stack')].flatMap(needsOfStack),
+    ...[...view.list('backupChain')].flatMap(needsOfChain),
     ...[...view.find('volumeRecord', 'node', nodeId), ...view.find('volumeRecord', 'standby', nodeId)].flatMap(
       needsOfRecord,
     ),
@@ -119,6 +128,7 @@ export function snapshotHoldJob(send: SendHolders): LeaderJob<{ nodeId: NodeId; 
         if (table === 'node' && [before, after].some((node) => node?.Description?.Internal?.HasPool)) yield id;
         if (table === 'stack') yield* nodesOf([before, after], needsOfStack);
         if (table === 'volumeOperation') yield* nodesOf([before, after], needsOfOperation);
+        if (table === 'backupChain') yield* nodesOf([before, after], needsOfChain);
         if (table === 'volumeRecord') yield* nodesOf([before, after], needsOfRecord);
       }
     },

@@ -31,7 +31,10 @@ export async function chooseById(
   // A dump also fits a new volume, as after an upgrade of the database.
   const isService = chosen.every(({ Volume }) => Volume !== name);
   const prefersDump = use === 'load' || (isService && use === 'export') || former.backups.length === chosen.length;
-  const dump = prefersDump && ids.length === 1 ? findDumpBeside(chosen, saved) : undefined;
+  // A dump belongs to the daily archives, and not to the states of a continuous backup between them.
+  const archives = saved.filter(({ Chain }) => Chain === undefined);
+  const files = chosen.some(({ Chain }) => Chain) ? archives.filter(({ Kind }) => Kind === 'files').slice(-1) : chosen;
+  const dump = prefersDump && ids.length === 1 ? findDumpBeside(files, saved) : undefined;
   if (dump !== undefined) return [dump];
   rejectFormerVolumes(name, former);
   const lastDump = saved.findLast(({ Kind }) => Kind === 'dump');

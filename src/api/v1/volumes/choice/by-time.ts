@@ -6,9 +6,10 @@ import {
   describeSnapshot,
   localSnapshotsOf,
   recordsOf,
+  usersOf,
   type VolumeRecordInfo,
 } from '../../../../contract/index.ts';
-import { advise, type BackupSnapshot, isInHistory, type Remedy } from '../../../../model/index.ts';
+import { advise, type BackupSnapshot, backupIntervalOf, isInHistory, type Remedy } from '../../../../model/index.ts';
 import { invalid } from '../../../http/errors.ts';
 import { selectSnapshots } from './by-id.ts';
 import { availableBackups, ofFormerVolumes, rejectFormerVolumes, type SnapshotCatalog } from './catalog.ts';
@@ -38,9 +39,20 @@ export function currentUntil({ Time, Local }: BackupSnapshot): string {
   return Local?.UnchangedUntil ?? Time;
 }
 
-/** Reports whether the local snapshots of one instant are so close to a time that the repository need not be searched. */
-function isCloseEnough([first]: readonly BackupSnapshot[], at: string): boolean {
-  return first !== undefined && Date.parse(at) - Date.parse(currentUntil(first)) <= CLOSE_ENOUGH_MS;
+/**
+ * Reports whether a local snapshot is so close to a time that the repository need not be searched. A continuous backup
+ * keeps its states for longer than the node does, so it is searched unless the snapshot is within one interval.
+ */
+export function isCloseEnough(
+  catalog: SnapshotCatalog,
+  snapshot: BackupSnapshot,
+  at: string,
+  limitMs: number,
+): boolean {
+  const users = catalog.records.filter(({ ID }) => snapshot.VolumeIDs?.includes(ID)).flatMap(usersOf);
+  const services = catalog.services.filter(({ Spec }) => users.includes(Spec.Name ?? ''));
+  const intervals = services.flatMap(({ Spec }) => backupIntervalOf(Spec) ?? []);
+  return Date.parse(at) - Date.parse(currentUntil(snapshot)) <= Math.min(limitMs, ...intervals);
 }
 
 /** Returns the best snapshots or backups of a volume or a service for a time. Throws if there are none. */
@@ -54,7 +66,7 @@ export async function chooseByTime(catalog: SnapshotCatalog, name: string, at: s
   const isOfLiveData = (snapshot: BackupSnapshot) => !hasOtherData(snapshot, live);
   const local = selectLocalAt(matching.filter(isOfLiveData), live, at, name);
   const unchangedUntil = local[0]?.Local?.UnchangedUntil;
-  if (isCloseEnough(local, at)) return local;
+  if (local.length > 0 && local.every((each) => isCloseEnough(catalog, each, at, CLOSE_ENOUGH_MS))) return local;
 
   const saved = backupsOf(name, await availableBackups(catalog), catalog.records);
   const inHistory = saved.filter((snapshot) => isOfLiveData(snapshot) && isInHistory(snapshot, live, at));

@@ -9,7 +9,7 @@ import {
   matchOlderBackup,
 } from '../../../../model/index.ts';
 import { invalid } from '../../../http/errors.ts';
-import { chooseByTime, currentUntil, MAX_STATE_AGE_MS, newestCommonInstant, requireAllNodes } from './by-time.ts';
+import { chooseByTime, isCloseEnough, MAX_STATE_AGE_MS, newestCommonInstant, requireAllNodes } from './by-time.ts';
 import type { SnapshotCatalog } from './catalog.ts';
 import { hasOtherData, recordsLiveAt } from './live-records.ts';
 
@@ -40,8 +40,7 @@ export async function chooseStackState(
   );
   const own = withoutSharedData(records, shared);
   const instant = findGroupInstant(Snapshots, own, at);
-  const isRecent = (snapshot: BackupSnapshot) =>
-    Date.parse(at) - Date.parse(currentUntil(snapshot)) <= MAX_STATE_AGE_MS;
+  const isRecent = (snapshot: BackupSnapshot) => isCloseEnough(catalog, snapshot, at, MAX_STATE_AGE_MS);
   if (instant?.every(isRecent)) return describeState([instant], records, obstacles);
 
   const chosen: BackupSnapshot[][] = [];

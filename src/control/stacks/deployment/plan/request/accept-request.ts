@@ -17,8 +17,10 @@ import {
   isScheduled,
   type NetworkSpec,
   nameKey,
+  OFF,
   type PullPolicy,
   parentStackOf,
+  parseBackupInterval,
   protectionLabels,
   pullPolicies,
   type RevisionService,
@@ -150,6 +152,8 @@ function checkProtection(stack: string, { Standby, Snapshots, Backup, Drill }: S
     ['ruche.backup.drill', Drill],
   ] as const)
     if (value) about('x-ruche', () => checkLabels({ [label]: value }, 'service'));
+  if (parseBackupInterval(Backup) !== undefined && Snapshots === OFF)
+    throw invalidStack(`x-ruche: "backup: ${Backup}" needs snapshots; remove "snapshots: off", or use "@daily"`);
 }
 
 function acceptSource({ Commit = '', Subject, Branch, IsDirty }: RevisionSource): RevisionSource {

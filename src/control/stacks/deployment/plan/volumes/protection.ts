@@ -17,6 +17,7 @@ import {
   hasStandby,
   isJob,
   OFF,
+  parseBackupInterval,
   pinnedHostname,
   potentialDataMounts,
   protectionLabels,
@@ -40,7 +41,11 @@ import { type AcceptedRequest, keepsService } from '../request/accept-request.ts
 
 const specsOf = ({ content }: ProposedRevision) => content.Services.map(({ Spec }) => Spec);
 const isSet = (value: string | undefined): value is string => Boolean(value) && value !== OFF;
-const requiresGroup = (protection?: StackProtection) => isSet(protection?.Standby) || isSet(protection?.Snapshots);
+const isContinuous = (protection?: StackProtection) => parseBackupInterval(protection?.Backup) !== undefined;
+/** A continuous backup implies snapshots. */
+const snapshotsOf = (protection?: StackProtection) =>
+  protection?.Snapshots || (isContinuous(protection) ? '24h' : undefined);
+const requiresGroup = (protection?: StackProtection) => isSet(protection?.Standby) || isSet(snapshotsOf(protection));
 
 /** Gives each service with data the labels that `x-ruche` stands for. A service's own label wins. */
 export function withProtectionLabels(
@@ -63,11 +68,16 @@ export function withProtectionLabels(
     const isMember = potentialDataMounts(Spec).length > 0 && !obstacles.has(Spec) && !declinesGroup(Spec);
     const isBackedUp =
       canBackUp(Spec) && !isCovered && isSet(Spec.Labels?.[protectionLabels.backup] ?? protection.Backup);
+    const hasNoSnapshots =
+      potentialDataMounts(Spec).length === 0 ||
+      obstacles.has(Spec) ||
+      Spec.Labels?.[protectionLabels.snapshots] === OFF;
+    const schedule = isContinuous(protection) && hasNoSnapshots ? '@daily' : protection.Backup;
     const values = [
       ['ruche.backup.drill', isBackedUp ? protection.Drill : undefined],
       [protectionLabels.standby, isMember ? protection.Standby : undefined],
-      [protectionLabels.snapshots, isMember ? protection.Snapshots : undefined],
-      [protectionLabels.backup, canBackUp(Spec) && !isCovered ? protection.Backup : undefined],
+      [protectionLabels.snapshots, isMember ? snapshotsOf(protection) : undefined],
+      [protectionLabels.backup, canBackUp(Spec) && !isCovered ? schedule : undefined],
     ];
     const added = Object.fromEntries(values.filter(([, value]) => isSet(value)));
     return { ...service, Spec: { ...Spec, Labels: { ...added, ...Spec.Labels } } };
@@ -228,13 +238,22 @@ export function protectionFindings(proposed: ProposedRevision, protection: Stack
     ...refuseSeparateBackups(proposed, protection),
     ...refuseIdleDrill(proposed, protection),
   ];
-  return [...refusals, ...gaps, ...separate, ...notes];
+  return [...refusals, ...gaps, ...separate, ...notes, ...dailyBackupNotes(specs, protection)];
+}
+
+/** Names the services that cannot have the continuous backup of their stack. */
+function dailyBackupNotes(specs: readonly ServiceSpec[], protection: StackProtection | undefined): Finding[] {
+  const others = isContinuous(protection) ? specs.filter((spec) => hasBackupSchedule(spec) && !hasSnapshots(spec)) : [];
+  return others.map(({ Name = '' }) =>
+    finding('note', 'data', Name, `${Name}: has no snapshots, so its backups are not continuous`),
+  );
 }
 
 function refuseUnprotectedData(proposed: ProposedRevision, protection: StackProtection | undefined): Finding[] {
-  const values = { standby: protection?.Standby, snapshots: protection?.Snapshots, backup: protection?.Backup };
+  const values = { standby: protection?.Standby, snapshots: snapshotsOf(protection), backup: protection?.Backup };
   const keys = (['standby', 'snapshots', 'backup'] as const).filter((key) => isSet(values[key]));
-  return findUnprotectedData(specsOf(proposed), keys)
+  const snapshotsKey = protection?.Snapshots ? 'snapshots' : `backup: ${protection?.Backup}`;
+  return findUnprotectedData(specsOf(proposed), keys, snapshotsKey)
     .filter(({ spec }) => !proposed.kept?.has(nameOfSpec(spec)))
     .map(({ spec, reason, line }) => refusal('half-protected', nameOfSpec(spec), reason, line));
 }
@@ -265,7 +284,7 @@ function refuseImpossibleSnapshots(proposed: ProposedRevision): Finding[] {
   if (needing.length === 0 || !hasNoSnapshotSupport(view)) return [];
   const names = formatList(needing.map(nameOfSpec).sort());
   const reason = `${names} cannot have snapshots or a standby, because no node has both btrfs and the embedded engine`;
-  const advice = 'remove those settings, and use "snapshots: off" and "backup" under x-ruche';
+  const advice = 'remove those settings, and use "snapshots: off" and a schedule in "backup" under x-ruche';
   return [finding('refusal', 'half-protected', stack, `${stack}: ${reason}; ${advice}`)];
 }
 
