@@ -14,11 +14,21 @@ export async function mainThreadCpuMs(pid: number, operation: () => Promise<void
 }
 
 function readTicks(pid: number): number {
-  const stat = readFileSync(`/proc/${pid}/task/${pid}/stat`, 'utf8');
-  // See proc_pid_stat(5). The fields after the command start with the third one.
-  const [user, system] = stat
+  const [user, system] = readTimes(`/proc/${pid}/task/${pid}/stat`);
+  return Number(user) + Number(system);
+}
+
+/** Returns the fields from `utime` on. See proc_pid_stat(5). Those after the command start with the third one. */
+function readTimes(file: string): string[] {
+  const stat = readFileSync(file, 'utf8');
+  return stat
     .slice(stat.lastIndexOf(')') + 2)
     .split(' ')
     .slice(11);
-  return Number(user) + Number(system);
+}
+
+/** Returns the CPU time that a process and the children that have exited have used so far, in milliseconds. */
+export function cpuMsWithChildren(pid: number): number {
+  const fields = readTimes(`/proc/${pid}/stat`).slice(0, 4);
+  return fields.reduce((sum, ticks) => sum + Number(ticks), 0) * MS_PER_TICK;
 }

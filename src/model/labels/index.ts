@@ -1,5 +1,5 @@
 export * from './affinity-label.ts';
-export { parseBackupInterval } from './backup-labels.ts';
+export * from './backup-labels.ts';
 export * from './check.ts';
 export * from './container.ts';
 export * from './cron.ts';

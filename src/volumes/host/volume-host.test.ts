@@ -347,7 +347,7 @@ describe('the I/O of a move', { ...skipUnless(canMove, 'requires root and rsync'
       manager: () => ({ view: () => new Store() }) as unknown as ManagerPort,
       transport,
       restic: {} as Restic,
-      random: {} as Random,
+      random: new SeededRandom(1),
     });
     const move = {
       ID: 'op',

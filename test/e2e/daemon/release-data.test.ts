@@ -82,5 +82,6 @@ describe.each(readdirSync(RELEASES))('the data of version %s', requiresBtrfs, as
     expect(await shell(listFiles('shop_app'))).toBe(contents.backup.files);
     expect(await shell(LIST_PROJECT_FILES)).toBe(contents.project);
     expect(await shell(listFiles('shop_db'))).toBe(contents.backup.dump);
+    if (contents.chain !== undefined) expect(await shell(listFiles('notes_app'))).toBe(contents.chain);
   });
 });

@@ -17,10 +17,13 @@ export const chainsCanBeRestored: Invariant = {
     'each listed state of a continuous backup can be restored with the data of its snapshot, no expiry breaks a chain, and each chain resumes',
   observe: (world) => {
     let checkedVersion = 0;
+    let countedExpiries = 0;
     const progress = new Map<string, { readonly key: string; readonly since: number }>();
     return {
       onTick: (view) => {
         if (world.data.chains.version !== checkedVersion) checkStates(world);
+        if (world.data.chains.expiries > countedExpiries) world.count('branch links expired');
+        countedExpiries = world.data.chains.expiries;
         checkedVersion = world.data.chains.version;
         if (view === undefined || view.count('backupRepository') === 0) return;
         checkTips(world, view);

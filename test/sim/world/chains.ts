@@ -26,6 +26,7 @@ export class ChainRepository {
   readonly #contents = new Map<Link, readonly Stream[]>();
   /** It rises with each change. */
   version = 0;
+  expiries = 0;
 
   get graph(): ChainGraph {
     return new ChainGraph([...this.#contents.keys()]);
@@ -42,6 +43,7 @@ export class ChainRepository {
 
   remove(ids: readonly string[]): void {
     for (const link of this.#contents.keys()) if (ids.includes(link.ID)) this.#contents.delete(link);
+    this.expiries++;
     this.version++;
   }
 

@@ -1,7 +1,7 @@
 /** Records the disk of a release's fixture, with each kind of copy that Ruche keeps of a user's data. */
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { ClusterVolumes } from '../../../src/contract/index.ts';
+import type { BackupStatus, ClusterVolumes } from '../../../src/contract/index.ts';
 import { waitFor } from '../command.ts';
 import { createFastRepository } from '../restic-repository.ts';
 import { OPERATION_TIMEOUT_MS } from '../timing.ts';
@@ -22,6 +22,8 @@ export interface DiskContents {
   readonly backup: { readonly files: string; readonly dump: string };
   /** The files of the removed stack `wiki`. Version 0.5 has no trash. */
   readonly trash?: string;
+  /** The files of the stack `notes`, which only its continuous backup has. Versions before 0.8 have none. */
+  readonly chain?: string;
 }
 
 /** The image has only links, and the tasks use the host's busybox, so that the fixture is small. */
@@ -70,6 +72,11 @@ services:
 volumes: {pages: {}}
 EOF
 ruche deploy --yes`;
+
+const CONTINUOUS_STACK = TRASHED_STACK.replaceAll('wiki', 'notes').replace(
+  'services:',
+  'x-ruche: {backup: 10s}\nservices:',
+);
 
 /** Runs a script with the programs of busybox in the task of a service. */
 function inTask(service: string, script: string): string {
@@ -123,6 +130,21 @@ async function recordTrash(disk: ReleaseDisk): Promise<string> {
   return files;
 }
 
+/** Stores a chain with several links. */
+async function recordChain(disk: ReleaseDisk): Promise<string> {
+  await disk.shell(CONTINUOUS_STACK);
+  for (const stage of ['first', 'chain']) {
+    await disk.shell(writeFiles('notes_app', stage));
+    const lastWrite = Date.now();
+    const isSaved = async () => {
+      const statuses: BackupStatus[] = JSON.parse(await disk.shell('ruche backup ls --json'));
+      return statuses.some(({ Name, SavedUntil = '' }) => Name === 'notes_app' && Date.parse(SavedUntil) > lastWrite);
+    };
+    await waitFor('the repository has the last write', isSaved, OPERATION_TIMEOUT_MS);
+  }
+  return await disk.shell(listFiles('notes_app'));
+}
+
 /**
  * Runs a manager and a worker, and saves their disk and its contents in a directory. The stack `shop` runs on the
  * worker, and its standby is on the manager.
@@ -149,10 +171,18 @@ export async function recordDisk(fixture: string): Promise<void> {
   const backup = { files: await disk.shell(listFiles('shop_app')), dump: await disk.shell(listFiles('shop_db')) };
   await disk.shell('ruche backup now');
 
+  const chain = await recordChain(disk);
   const trash = await recordTrash(disk);
   await disk.shell(`${writeFiles('shop_app', 'last')}\n${writeFiles('shop_db', 'last')}`);
   const last = await disk.shell(listFiles('shop_app'));
-  const contents: DiskContents = { last, project: await disk.shell(LIST_PROJECT_FILES), snapshot, backup, trash };
+  const contents: DiskContents = {
+    last,
+    project: await disk.shell(LIST_PROJECT_FILES),
+    snapshot,
+    backup,
+    trash,
+    chain,
+  };
   await waitForStandby(disk);
   await disk.save(join(fixture, DISK_ARCHIVE));
   await writeFile(join(fixture, CONTENTS_FILE), `${JSON.stringify(contents, null, 2)}\n`);

@@ -146,7 +146,8 @@ export function renewTip(tip: ChainTip, { state, sizeBytes }: StoredLink): Chain
 
 /** Reports whether the hourly state should get a full link too, because restoring it takes too many or too large links. */
 export function needsRenewal({ Hourly, Full, HourlyBytes }: ChainTip, hourMs: number): boolean {
-  return HourlyBytes > Full.SizeBytes || Math.abs(Hourly.TimeMs - Full.TimeMs) >= MAX_CHAIN_HOURS * hourMs;
+  const hours = Math.floor(Hourly.TimeMs / hourMs) - Math.floor(Full.TimeMs / hourMs);
+  return HourlyBytes > Full.SizeBytes || Math.abs(hours) >= MAX_CHAIN_HOURS;
 }
 
 /** Nothing expires in a damaged repository, or while a recovery may need it. */
