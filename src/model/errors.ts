@@ -227,6 +227,10 @@ export const modelError = defineErrors({
     () =>
       'a continuous backup needs snapshots, which are turned off: remove that setting, or use a schedule such as "@daily"',
   ),
+  'interval-with-rebuild': invalidArgument(
+    () =>
+      'a continuous backup does not work with ruche.volume.rebuild, because the files of one member cannot be restored: use a schedule such as "@daily"',
+  ),
   'standby-impossible': invalidArgument(
     ({ obstacle }: { obstacle: string }) =>
       `the label ruche.volume.standby does not work with a service that ${obstacle}`,

@@ -520,6 +520,7 @@ export const objects: { readonly [T in WritableTable]: WithFullInternal<Tables[T
         Hourly: { ID: 'fedcba9876543210', TimeMs: 2, SnapshotIDs: ['s1'] },
         Full: { TimeMs: 1, SizeBytes: 2 },
         HourlyBytes: 1,
+        IntervalBytes: 1,
       },
       Confirmed: { At: 3, RecordIDs: ['record1'] },
       Error: 'error',

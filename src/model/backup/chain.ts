@@ -36,8 +36,9 @@ export interface ChainTip {
   /** The first state of the newest hour. The first one of the next hour builds on it, so that the others can expire. */
   readonly Hourly: ChainState;
   readonly Full: { readonly TimeMs: number; readonly SizeBytes: number };
-  /** The size of the hourly links since the full one. */
+  /** The size of the hourly links since the full one, and that of the other links since the newest hourly one. */
   readonly HourlyBytes: number;
+  readonly IntervalBytes: number;
 }
 
 /** The continuous backup of one group. The repository, and not this record, says which states can be restored. */

@@ -24,6 +24,7 @@ import {
   hasSnapshots,
   hasStandby,
   localVolumeMounts,
+  rebuildsVolumes,
   snapshotMounts,
   standbyObstacle,
 } from '../volume/local-volumes.ts';
@@ -211,6 +212,7 @@ function checkSnapshotLabel(spec: ServiceSpec): void {
   if (!hasSnapshots(spec)) return;
   const isContinuous = backupIntervalOf(spec) !== undefined;
   if (isContinuous && spec.Labels?.['ruche.volume.snapshots'] === OFF) throw modelError('interval-without-snapshots');
+  if (isContinuous && rebuildsVolumes(spec)) throw modelError('interval-with-rebuild');
   const implying = isContinuous ? 'ruche.backup.schedule with a duration' : 'ruche.volume.snapshots';
   const label = hasStandby(spec) ? 'ruche.volume.standby' : implying;
   if ((spec.Mode?.Global ?? spec.Mode?.GlobalJob) !== undefined) throw modelError('snapshots-global', { label });

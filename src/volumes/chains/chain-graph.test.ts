@@ -104,6 +104,12 @@ test.each([1_500, 6_000])('keeps a bounded number of links, and short ways, afte
   expect(Math.max(...graph.restorable.map(({ state }) => graph.pathTo(state).length))).toBeLessThanOrEqual(83);
 });
 
+test('starts an hour early when its links would take a restore more than a GiB', () => {
+  const history = new History();
+  for (let count = 0; count < 6; count++) history.write(MINUTE_MS, 400 * 2 ** 20);
+  expect(history.graph.pathTo(stateId(history.now)).map(({ isHourly }) => isHourly)).toEqual([true, false]);
+});
+
 test('keeps the last state of a removed volume until it has a newer archive', () => {
   const history = new History();
   for (let count = 0; count < 3; count++) history.write(MINUTE_MS);

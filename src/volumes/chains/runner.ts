@@ -105,12 +105,10 @@ export class ChainRunner implements ChainIo {
     const now = manager().storeNow() + clockOffsetMs(manager().view());
     const expired = findExpiredLinks(graph, { now, hourMs, neededStates, archives });
     if (expired.length < (tips.length > 0 ? MIN_EXPIRED_LINKS : 1)) return kept;
-    const remove = (current: RepositoryAccess) =>
-      restic.remove(
-        current,
-        expired.map(({ ID }) => ID),
-        signal,
-      );
+    const ids = expired.map(({ ID }) => ID);
+    // The lock can take hours, during which a check can find damage.
+    const remove = async (current: RepositoryAccess) =>
+      mayExpireLinks(manager().view()) ? await restic.remove(current, ids, signal) : 0;
     return { ...kept, unprunedLinks: await lock.exclusive(signal, remove) };
   }
 

@@ -145,7 +145,7 @@ describe('a continuous backup', { ...requiresRestic, ...requiresBtrfs, timeout: 
 
   test('continues after a move, and after a restart of the leader', async () => {
     const { node } = await runningTask('shop_db');
-    await ruche(`volume move shop_rows ${node === 'node1' ? 'node2' : 'node1'} --yes`);
+    await ruche(`volume move shop_db ${node === 'node1' ? 'node2' : 'node1'} --yes`);
     await save('moved');
     await swarm.kill('node1');
     await labOk(['start', '--lab', LAB, 'node1']);

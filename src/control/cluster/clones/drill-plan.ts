@@ -149,7 +149,7 @@ function newestBackupOf(view: View, spec: ServiceSpec, snapshots: readonly Backu
     const archive = ofVolume.findLast(({ Kind, Chain }) => Kind === 'files' && Chain === undefined);
     const hasNewerDump =
       dump !== undefined && (archive === undefined || Date.parse(dump.Time) >= Date.parse(archive.Time));
-    if (files !== undefined && (!hasNewerDump || archived.has(name))) newest.set(name, files);
+    if (files !== undefined && (!hasNewerDump || archived.has(name) || files.Chain)) newest.set(name, files);
     if (hasNewerDump) newest.set(undefined, dump);
   }
   return [...newest.values()];

@@ -31,6 +31,7 @@ import {
   backupStateOf,
   findMissingBackups,
   isLockAbandoned,
+  maintainerRelease,
   maintainerUpdate,
   maintenanceJob,
   missingSnapshotsUpdate,
@@ -403,8 +404,8 @@ describe('the exclusive lock of a former leader', () => {
   });
 
   test('is not confused with a later lock of an administrator on the same host', () => {
-    const { record, setSession, isAbandoned } = startMaintenance();
-    record(job, '', { kind: 'succeeded', result: {} });
+    const { world, apply, setSession, isAbandoned } = startMaintenance();
+    apply(maintainerRelease(world.view));
     setSession('second');
     expect(isAbandoned()).toBe(false);
   });

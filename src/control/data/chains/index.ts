@@ -9,7 +9,6 @@ export {
   findChain,
   findTip,
   HOUR_MS,
-  hasChain,
   intervalOfChain,
   isThrottled,
   type LinkParent,

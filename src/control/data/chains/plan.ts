@@ -1,7 +1,6 @@
 /** Decides which volumes have a continuous backup, and what its next link builds on. See docs/design/continuous-backups.md. */
 import { compareText } from '../../../base/index.ts';
 import {
-  archivedMounts,
   type BackupChain,
   backupChainId,
   backupIntervalOf,
@@ -24,6 +23,8 @@ import { findRepository } from '../backups/index.ts';
 const MAX_CHAIN_HOURS = 24;
 /** Each restic snapshot makes every later command slower. With this many that cannot be deleted, links are stored hourly. */
 const MAX_UNPRUNED_LINKS = 500;
+/** A restore needs space for all links on its way. An hour therefore ends early if its links exceed this and the full one. */
+const MAX_INTERVAL_BYTES = 2 ** 30;
 export const HOUR_MS = 3_600_000;
 
 export interface ChainPlan {
@@ -36,13 +37,9 @@ export interface ChainPlan {
 export function continuousWriters(view: View, { Claims }: VolumeRecord): Array<{ service: Service; Slot: number }> {
   const writers = Claims.flatMap(({ ServiceID, Slot = 0 }) => {
     const service = view.get('service', ServiceID);
-    return service !== undefined && hasChain(service) ? { service, Slot } : [];
+    return service !== undefined && backupIntervalOf(service.Spec) !== undefined ? { service, Slot } : [];
   });
   return writers.sort((a, b) => compareText(a.service.ID, b.service.ID) || a.Slot - b.Slot);
-}
-
-export function hasChain({ Spec }: Service): boolean {
-  return backupIntervalOf(Spec) !== undefined && archivedMounts(Spec).length > 0;
 }
 
 function isChained(view: View, record: VolumeRecord): boolean {
@@ -109,8 +106,10 @@ export interface LinkParent {
 }
 
 /** Returns the states on which a link can build, best first. The node may have deleted the snapshots of the best one. */
-export function chooseParents({ Newest, Hourly }: ChainTip, timeMs: number, hourMs: number): LinkParent[] {
-  const isSameHour = Math.floor(timeMs / hourMs) === Math.floor(Hourly.TimeMs / hourMs);
+export function chooseParents(tip: ChainTip, timeMs: number, hourMs: number): LinkParent[] {
+  const { Newest, Hourly, Full, IntervalBytes } = tip;
+  const hasRoom = IntervalBytes <= Math.max(MAX_INTERVAL_BYTES, Full.SizeBytes);
+  const isSameHour = hasRoom && Math.floor(timeMs / hourMs) === Math.floor(Hourly.TimeMs / hourMs);
   const onNewest = { state: Newest, kind: isSameHour ? 'interval' : 'hourly' } as const;
   if (Newest.ID === Hourly.ID) return [onNewest];
   const onHourly = { state: Hourly, kind: 'hourly' } as const;
@@ -126,17 +125,12 @@ export interface StoredLink {
 /** Returns the tip after a link, or `undefined` if the link has built on a chain that was given up meanwhile. */
 export function advanceTip(tip: ChainTip | undefined, Source: ChainSource, link: StoredLink): ChainTip | undefined {
   const { kind, state, sizeBytes } = link;
+  const hourly = { Newest: state, Hourly: state, IntervalBytes: 0 };
   if (kind === 'full')
-    return {
-      Source,
-      Newest: state,
-      Hourly: state,
-      Full: { TimeMs: state.TimeMs, SizeBytes: sizeBytes },
-      HourlyBytes: 0,
-    };
+    return { Source, ...hourly, Full: { TimeMs: state.TimeMs, SizeBytes: sizeBytes }, HourlyBytes: 0 };
   if (tip === undefined || tip.Newest.ID === state.ID) return tip;
-  if (kind === 'interval') return { ...tip, Newest: state };
-  return { ...tip, Newest: state, Hourly: state, HourlyBytes: tip.HourlyBytes + sizeBytes };
+  if (kind === 'interval') return { ...tip, Newest: state, IntervalBytes: tip.IntervalBytes + sizeBytes };
+  return { ...tip, ...hourly, HourlyBytes: tip.HourlyBytes + sizeBytes };
 }
 
 /** Returns the tip after a full link was added for one of its hourly states. */

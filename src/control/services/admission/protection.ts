@@ -1,4 +1,5 @@
 import {
+  backupIntervalOf,
   canBackUp,
   hasBackupSchedule,
   hasSnapshots,
@@ -20,6 +21,8 @@ const ACTION_LABEL = 'ruche.unreachable.action';
 const GROUP_LABELS = ['ruche.placement.with', 'ruche.placement.node'];
 
 const hasVolumes = (spec: ServiceSpec) => potentialDataMounts(spec).some(({ Type }) => Type === 'volume');
+/** A rollback keeps a continuous backup, because a schedule would lose a day instead of a minute. */
+const hasInterval = (spec: ServiceSpec) => backupIntervalOf(spec) !== undefined;
 const hasDrill = ({ Labels }: ServiceSpec) => (Labels?.[DRILL_LABEL] ?? OFF) !== OFF;
 
 /** The kinds of protection. A standby includes snapshots, so `snapshots: off` ends it too. */
@@ -42,10 +45,15 @@ export function droppedProtection(write: ProposedWrite): Violation[] {
     const { key, label, noun, has } = kind;
     const owner = owners.find(({ Labels }) => (Labels?.[label] ?? OFF) !== OFF);
     const value = owner?.Labels?.[label];
-    if (owner === undefined || value === undefined || has(spec) || !canHave(kept, kind) || isDecided(write, kind))
-      continue;
+    if (owner === undefined || value === undefined || !canHave(kept, kind) || isDecided(write, kind)) continue;
+    const isContinuous = key === 'backup' && isReturn(write.origin) && hasInterval(owner) && hasVolumes(kept);
+    if (isContinuous ? hasInterval(spec) : has(spec)) continue;
     const keep = (next: ServiceSpec) => {
-      const labeled = withLabels(next, { [label]: value });
+      const hasNoSnapshots = isContinuous && next.Labels?.[protectionLabels.snapshots] === OFF;
+      const labeled = withLabels(next, {
+        [label]: value,
+        ...(hasNoSnapshots && { [protectionLabels.snapshots]: '24h' }),
+      });
       if (key === 'standby') return withLease(withGroup(labeled, owner), owner);
       return key === 'snapshots' ? withGroup(labeled, owner) : labeled;
     };
