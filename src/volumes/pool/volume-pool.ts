@@ -5,7 +5,6 @@ import { messageOf, type Random, Semaphore, sleep } from '../../base/index.ts';
 import { quoteCommand } from '../../model/index.ts';
 import { measureDisk, undefinedIfNotFound } from '../../os/index.ts';
 import { failed, refused } from '../errors.ts';
-import { SPACE_CHECK_MS as STREAM_CHECK_MS } from '../host/space.ts';
 import { counted, watchWhile } from '../streams.ts';
 import {
   countDeviceErrors,
@@ -32,6 +31,8 @@ import { type PoolUsage, UsageSampler } from './usage.ts';
  * check is cheap, because it starts no program.
  */
 const SPACE_CHECK_MS = 200;
+/** How often the space is checked while an untrusted stream arrives. */
+const STREAM_CHECK_MS = 100;
 const MAINTENANCE_MS = 15_000;
 const FLAG_SCAN_MS = 60_000;
 /**

@@ -262,7 +262,7 @@ describe('a continuous backup', { ...requiresRestic, ...requiresBtrfs, timeout: 
     const at = `--at ${second.Time}`;
     const query = await tryRuche(`-p shop exec -n ${at} db cat /data/mark`);
     expect(query.stdout.trim(), query.stderr).toBe('second');
-    await ruche(`volume export shop_rows ${at} --output ${root}/at.tar`);
+    await ruche(`volume export shop_rows ${at} ${root}/at.tar`);
     expect(await succeed('tar', ['-xOf', `${root}/at.tar`, './mark'])).toBe('second');
     expect(await ruche(`-p shop restore ${at} --yes`)).toContain('Restored volumes shop_files, shop_rows');
     expect(await marks()).toEqual(['second', 'second']);

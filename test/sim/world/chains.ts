@@ -1,8 +1,15 @@
 import { type Clock, type Random, RucheError, sleep } from '../../../src/base/index.ts';
-import { ChainGraph, listStates } from '../../../src/volumes/chains/chain-graph.ts';
-import { type Link, linkTags, parseLink, recordIdOf, volumeStateId } from '../../../src/volumes/chains/link-tags.ts';
-import type { ChainRunnerOptions } from '../../../src/volumes/chains/runner.ts';
-import { volumeDataError } from '../../../src/volumes/index.ts';
+import {
+  ChainGraph,
+  type ChainRunnerOptions,
+  type Link,
+  linkTags,
+  listStates,
+  parseLink,
+  recordIdOf,
+  volumeDataError,
+  volumeStateId,
+} from '../../../src/volumes/index.ts';
 import { withProbability } from '../virtual/index.ts';
 import type { CallVolumes } from './standby.ts';
 

@@ -5,8 +5,7 @@ import type { Engine } from '../../../src/engine/index.ts';
 import type { Manager, QueryManager } from '../../../src/manager/index.ts';
 import type { VolumeCheck } from '../../../src/model/index.ts';
 import type { AgentMessage, HostState, ManagerMessage } from '../../../src/rpc/index.ts';
-import type { ChainRunnerOptions } from '../../../src/volumes/chains/runner.ts';
-import type { SnapshotStorage, StandbyTransport, VolumeMark } from '../../../src/volumes/index.ts';
+import type { ChainRunnerOptions, SnapshotStorage, StandbyTransport, VolumeMark } from '../../../src/volumes/index.ts';
 import type { RecoveredState, SyncPoint, WriteAheadLog } from '../../../src/wal/index.ts';
 import type { JobEnvironment } from './leader-jobs.ts';
 
