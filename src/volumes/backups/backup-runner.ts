@@ -39,6 +39,7 @@ import {
   type VolumeRecord,
   type VolumeReference,
 } from '../../model/index.ts';
+import type { View } from '../../store/index.ts';
 import { awaitStop, planStoppedDump } from '../databases/stopped-dump.ts';
 import { failed } from '../errors.ts';
 import type { ManagerPort } from '../manager-port.ts';
@@ -357,7 +358,9 @@ export class BackupRunner implements BackupIo, MaintenanceIo {
     };
     const names = volumes.map(({ Name }) => Name);
     const saved = await this.#save({ ...run, origin: { ...run.origin, Time } }, origin, names, source);
-    const VolumeBytes = saved.SizeBytes < MAX_COMPARED_DUMP_BYTES ? await this.#measureVolume(part) : undefined;
+    // A database is usually still empty in the backup that follows its first deployment.
+    const isCompared = saved.SizeBytes < MAX_COMPARED_DUMP_BYTES && !isFirstScheduled(manager().view(), service);
+    const VolumeBytes = isCompared ? await this.#measureVolume(part) : undefined;
     run.snapshots.push({ ...saved, ...(VolumeBytes !== undefined && { VolumeBytes }) });
     const last = { ServiceID: service.ID, SnapshotID: saved.ID, ...(StoppedAt !== undefined && { StoppedAt }) };
     for (const { ID } of opened) run.dumps.set(ID, last);
@@ -531,6 +534,11 @@ export class BackupRunner implements BackupIo, MaintenanceIo {
       At: run.startedAt,
     };
   }
+}
+
+function isFirstScheduled(view: View, { ID }: Service): boolean {
+  const { record } = backupStateOf(view, ID) ?? {};
+  return record?.Attempt === undefined && record?.Request === undefined;
 }
 
 function runOf(service: Service, common: Run): Run {

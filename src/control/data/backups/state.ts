@@ -19,6 +19,7 @@ import {
 } from '../../../model/index.ts';
 import { servicesFor, stackCountsFor, stacksFor, type View } from '../../../store/index.ts';
 import { backupError } from './errors.ts';
+import { firstBackupDueAt } from './first-backup.ts';
 import { replacedDataDueAt } from './replaced-data.ts';
 
 /** The delay before the first retry of a failed backup. It grows quickly, because each attempt may pause tasks. */
@@ -121,7 +122,8 @@ export function backupStateOf(view: View, subject: string): BackupState | undefi
   const lastDurationMs = Attempt === undefined ? 0 : Attempt.FinishedAt - Attempt.StartedAt;
   const overdueAt = dueAt + OVERDUE_GRACE_MS + 2 * lastDurationMs;
   if (service !== undefined) {
-    const extraAt = replacedDataDueAt(view, service, Attempt?.StartedAt) ?? dueAt;
+    const firstAt = Attempt === undefined ? firstBackupDueAt(view, service, repository) : undefined;
+    const extraAt = firstAt ?? replacedDataDueAt(view, service, Attempt?.StartedAt) ?? dueAt;
     return { ...state, dueAt: Math.min(dueAt, extraAt), overdueAt };
   }
   if (Attempt?.Error !== undefined) return { ...state, dueAt, overdueAt };
