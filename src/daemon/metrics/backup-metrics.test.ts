@@ -29,5 +29,8 @@ test('the metrics tell a backup that cannot run from one that is overdue and one
   const job = backupJob({ backUp: async () => result });
   const success = job.record(world.view, ID, { kind: 'succeeded', result }, { now: now(), random: world.random });
   world.apply([success ?? expect.unreachable()]);
-  expect(values()).toEqual([`last_success_timestamp_seconds ${now() / 1000}`]);
+  expect(values()).toEqual([
+    `last_success_timestamp_seconds ${now() / 1000}`,
+    `saved_until_timestamp_seconds ${now() / 1000}`,
+  ]);
 });

@@ -90,7 +90,7 @@ test('one server and a bucket lose at most an interval and its upload', {
   stopS3 = await serveS3(swarm, 'node1', join(directory, 's3'));
   await importBusybox({ socket: swarm.socketOf('node1') });
   const restoredAt = Date.now();
-  await ruche(`cluster restore ${repository} --lab ${LAB} --yes`);
+  const plan = await ruche(`cluster restore ${repository} --lab ${LAB} --yes`);
 
   const fromBefore = `from uploads where at < to_timestamp(${restoredAt / 1_000})`;
   const newestMs = Number(await sql(`select extract(epoch from max(at)) * 1000 ${fromBefore}`));
