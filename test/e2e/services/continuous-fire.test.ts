@@ -94,7 +94,9 @@ test('one server and a bucket lose at most an interval and its upload', {
 
   const fromBefore = `from uploads where at < to_timestamp(${restoredAt / 1_000})`;
   const newestMs = Number(await sql(`select extract(epoch from max(at)) * 1000 ${fromBefore}`));
-  expect(fireAt - newestMs).toBeLessThanOrEqual(INTERVAL_MS + UPLOAD_MS);
+  expect(fireAt - newestMs, `the fire was at ${new Date(fireAt).toISOString()}\n${plan}`).toBeLessThanOrEqual(
+    INTERVAL_MS + UPLOAD_MS,
+  );
   const names = (await sql(`select name ${fromBefore}`)).split('\n');
   const contents = (await ruche('exec -n shop_app sh -c', ['cat /wal/*'])).split('\n');
   expect(names.length).toBeGreaterThan(20);
