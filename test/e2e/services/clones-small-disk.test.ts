@@ -99,12 +99,13 @@ describe('clones on a nearly full disk', { ...requiresRestic, timeout: 300_000 }
 
   test('with enough space, a restore is followed by a backup without the discarded data', async () => {
     await rm(join(directory, 'state/ballast'));
-    const [earlier = expect.unreachable()] = await snapshots('shop_data');
+    const before = (await snapshots('shop_data')).filter(({ Local }) => Local === undefined);
+    const earlier = before.at(-1) ?? expect.unreachable();
     await runInTask(daemon.socket, 'shop_db', 'touch /data/discarded');
     await ruche('backup now shop_db');
     await ruche(`volume restore shop_data --snapshot ${earlier.ID} --yes`);
     const countBackups = async () => (await snapshots('shop_data')).filter(({ Local }) => Local === undefined).length;
-    await expect.poll(countBackups, { timeout: 120_000, interval: 2_000 }).toBe(3);
+    await expect.poll(countBackups, { timeout: 120_000, interval: 2_000 }).toBe(before.length + 2);
     expect(await ruche('exec -n --snapshot latest shop_db ls /data')).toBe('rows');
   });
 });
