@@ -15,7 +15,7 @@ const ROUTE_COUNTS = [0, 1_000];
 export const bench: Bench = {
   name: 'ingress',
   description:
-    'HTTPS requests through the ingress against a hand-written HAProxy configuration, Traefik and version 0.6; time until a new task gets requests; the slowest request of a release',
+    'HTTPS requests through the ingress against a hand-written HAProxy configuration, Traefik, version 0.6 and itself beside a passthrough route; time until a new task gets requests; the slowest request of a release',
   async *run(options) {
     yield* compareProxies(options);
     yield* measureNewTask(options);
@@ -26,13 +26,14 @@ export const bench: Bench = {
 async function* compareProxies({ only = '', quick, signal, progress }: BenchOptions): AsyncIterable<Result> {
   const isSelected = (peer: string) =>
     [`requests vs ${peer}`, `cpu per request vs ${peer}`].some((name) => name.includes(only));
-  if (!['haproxy', 'bare haproxy', 'traefik', 'version 0.6'].some(isSelected)) return;
+  if (!['haproxy', 'bare haproxy', 'traefik', 'version 0.6', 'passthrough'].some(isSelected)) return;
   await using proxies = await Proxies.create();
   const start = (name: string, proxy: RunningProxy) => ({ name, proxy, samples: [] as Measurement[] });
   const ruche = start('ruche', await proxies.startRuche());
   const peers = isSelected('haproxy') ? [start('haproxy', await proxies.startHandWritten('usual'))] : [];
   if (isSelected('bare haproxy')) peers.push(start('bare haproxy', await proxies.startHandWritten('bare')));
   if (isSelected('version 0.6')) peers.push(start('version 0.6', await proxies.startPreviousRuche()));
+  if (isSelected('passthrough')) peers.push(start('passthrough', await proxies.startRucheWithPassthrough()));
   if (isSelected('traefik') && hasMicromamba)
     peers.push(start('traefik', await proxies.startTraefik(join(await installFromConda('traefik=3'), 'bin/traefik'))));
   else if (isSelected('traefik')) process.stderr.write('Traefik is skipped, because micromamba is not on PATH.\n');

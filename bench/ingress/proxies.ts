@@ -129,6 +129,12 @@ export class Proxies {
     return this.#startIngress({ IngressProxy, IngressRecords }, FIRST_PORT + 2);
   }
 
+  /** Starts the same proxy with a further route, whose TLS it passes through. */
+  startRucheWithPassthrough(): Promise<RunningProxy> {
+    const passthrough = { host: 'own-proxy.test', port: 443, tls: 'passthrough' };
+    return this.#startIngress({ IngressProxy, IngressRecords }, FIRST_PORT + 12, passthrough);
+  }
+
   /** Starts the proxy of the previous release from its sources, with the current dependencies. */
   async startPreviousRuche(): Promise<RunningProxy> {
     const sources = join(this.#directory, 'previous');
@@ -139,10 +145,15 @@ export class Proxies {
     return await this.#startIngress({ ...ingress, ...records }, FIRST_PORT + 10);
   }
 
-  async #startIngress(version: IngressVersion, port: number): Promise<RunningProxy> {
+  async #startIngress(
+    version: IngressVersion,
+    port: number,
+    otherRoute?: Record<string, string | number>,
+  ): Promise<RunningProxy> {
     const directory = join(this.#directory, `ruche-${port}`);
     const records = new version.IngressRecords({ HttpPort: port - 1, HttpsPort: port, AcmeThumbprint: 'T'.repeat(43) });
     records.putService('web', { host: HOST, port: FIRST_PORT });
+    if (otherRoute !== undefined) records.putService('other', otherRoute);
     for (const [index, address] of SERVER_ADDRESSES.entries()) records.putTask(`t${index}`, 'web', address);
     const clock = systemClock();
     const log = { info: () => undefined, warn: (fields: object, message: string) => console.error(message, fields) };

@@ -191,7 +191,7 @@ export interface ProbeRequest {
      */
     | { readonly protocol: 'listener' };
   /** Makes an HTTP probe look like a request from the proxy. Without it, the host name is `localhost`. */
-  readonly origin?: (ProbeOrigin & Pick<RouteRequest, 'Prefix'>) | undefined;
+  readonly origin?: (ProbeOrigin & Pick<RouteRequest, 'Prefix' | 'UsesTls'>) | undefined;
   /** Makes a probe that cannot connect name the addresses on which the task listens. */
   readonly namesListeners?: true;
   readonly timeoutMs: number;
@@ -206,6 +206,8 @@ export interface ProbeResult {
   readonly status?: number;
   /** Set if an HTTP probe has connected, but has got no HTTP response. */
   readonly isSilent?: true;
+  /** Set if the task speaks TLS, but has refused the handshake, as it does without a certificate for the host name. */
+  readonly isHandshakeRefused?: true;
   /** The ports that a probe for listeners has found. */
   readonly ports?: readonly number[];
   /** The ports that have listeners, but none on a wildcard address. That includes those on the loopback address. */

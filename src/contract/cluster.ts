@@ -512,6 +512,9 @@ const ingressStatusSchema = named('IngressStatus', {
       Port: integer('The port of the tasks.'),
       Tasks: integer('The number of tasks that receive requests.'),
       RedirectTo: optional(text('The host name to which this one redirects.')),
+      Passthrough: optional(
+        flag('TLS goes to the service unopened, so the route has no certificate, and its path is empty.'),
+      ),
       BasicAuth: optional(flag('The route requires a password.')),
       Maintenance: optional(flag('The route shows the maintenance page.')),
       Withheld: optional(flag('Another service gets the requests, because the route is moving between the two.')),

@@ -1,5 +1,5 @@
 import { hash } from 'node:crypto';
-import { type CertificateUpdate, isRouteHost, MAX_CHAIN_CERTIFICATES } from '../model/index.ts';
+import { type CertificateUpdate, isRouteHost, MAX_CHAIN_CERTIFICATES, needsCertificate } from '../model/index.ts';
 import { FALLBACK_HOST, paths } from './configuration.ts';
 import { ingressError } from './errors.ts';
 import type { Haproxy } from './haproxy.ts';
@@ -31,7 +31,7 @@ function renderList(hosts: readonly string[], http2Hosts: ReadonlySet<string>): 
 
 /** Returns those of some host names whose certificates are not loaded, because they would only slow down every reload. */
 export function excessCertificates(hosts: readonly string[], { backends, settings }: Routing): ReadonlySet<string> {
-  const used = new Set(backends.flatMap(({ route }) => (route.Tls === 'off' ? [] : route.Hosts)));
+  const used = new Set(backends.flatMap(({ route }) => (needsCertificate(route) ? route.Hosts : [])));
   const unused = hosts.filter((host) => !used.has(host) && host !== settings.DefaultCertificate);
   return new Set(unused.sort().slice(MAX_UNUSED_CERTIFICATES));
 }

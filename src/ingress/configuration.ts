@@ -1,9 +1,10 @@
 import { hash } from 'node:crypto';
 import {
-  ACME_CHALLENGE_PATH,
   HEALTH_PATH,
+  isPassthrough,
   MAX_RESPONSE_HEADER_BYTES,
   MAX_ROUTE_TIMEOUT_MS,
+  NO_PATH,
   type ProxySettings,
 } from '../model/index.ts';
 import {
@@ -13,6 +14,7 @@ import {
   INVALID_PATH,
   INVALID_PATH_CONDITIONS,
 } from './canonical-request.ts';
+import { challengeRules } from './challenges.ts';
 import {
   COMPRESSION_MAP,
   compressingBackends,
@@ -25,6 +27,19 @@ import { errorFileLines, renderErrorPages, respondWithPage } from './error-pages
 import { failedRequestLines, IDLE_CONNECTION_OPTION, LUA_ACTIONS, PASSIVE_CHECK_OPTIONS } from './failed-requests.ts';
 import { authFrontendLines, authServiceLines, LUA_AUTHENTICATE } from './forward-auth.ts';
 import { matchClients, NODE_LIST, renderNodeList } from './node-addresses.ts';
+import {
+  HTTPS_REDIRECT_BACKEND,
+  hasPassthrough,
+  isBesidePassthrough,
+  LUA_AWAIT_SERVER,
+  misdirectedLines,
+  OPENING_LISTENER,
+  PASSTHROUGH_MAP,
+  passthroughBackendLines,
+  passthroughSections,
+  plainBackendLines,
+  renderPassthroughMap,
+} from './passthrough.ts';
 import {
   type Backend,
   type BackendServer,
@@ -50,6 +65,7 @@ import { LUA_UPLOAD_FILTER, UPLOAD_BACKEND, UPLOAD_LIST, uploadBackendLines, upl
 import { LUA_LAST_BYTE_FILTER, WAITED_UPLOAD_BACKEND, waitedUploadBackendLines } from './waited-uploads.ts';
 import {
   LUA_AWAIT_TASK,
+  LUA_AWAIT_TLS_TASK,
   lateWaitingLines,
   MAX_BODY_MAP,
   NOTICE_CLOSED_CLIENTS,
@@ -194,14 +210,17 @@ export function renderConfiguration(
 
 function render({ routing, servers }: Pick<ProxyPlan, 'routing' | 'servers'>, host: HostOptions, description: string) {
   const { settings, backends, users = [] } = routing;
+  const isShared = hasPassthrough(routing);
+  const challenges = challengeRules(routing);
   const sections = [
-    section('global', globalLines(description)),
+    section('global', globalLines(description, isShared)),
     section(`ring ${ACCESS_LOG_RING}`, ['format iso', `size ${ACCESS_LOG_RING_BYTES}`, `maxlen ${MAX_LOG_LINE_BYTES}`]),
     ...[...users].map(([secret, ofSecret]) => section(`userlist ${secret}`, ofSecret.map(userLine))),
     section('defaults', [...defaultLines, NOTICE_CLOSED_CLIENTS]),
-    section('frontend ingress', publicFrontendLines(settings, host)),
+    section('frontend ingress', publicFrontendLines(routing, host, challenges.lines)),
     ...['http', 'https'].map((scheme) => section(`backend handover-${scheme}`, handoverBackendLines(scheme))),
     section('defaults', defaultLines),
+    ...(isShared ? sharedPortSections(routing, host) : []),
     section('frontend private', [
       ...privateFrontendLines,
       ...attemptLines,
@@ -221,26 +240,45 @@ function render({ routing, servers }: Pick<ProxyPlan, 'routing' | 'servers'>, ho
       section(`backend ${backend.name}`, backendLines(backend, serversOfBackend(servers, backend), routing, host)),
     ),
   ];
+  const actions = [LUA_ACTIONS, LUA_UPLOAD_FILTER, LUA_LAST_BYTE_FILTER, LUA_AUTHENTICATE, LUA_AWAIT_TASK];
+  if (isShared) actions.push(LUA_AWAIT_TLS_TASK, LUA_AWAIT_SERVER);
   return new Map([
     [paths.configuration, sections.join('\n')],
-    [paths.luaActions, LUA_ACTIONS + LUA_UPLOAD_FILTER + LUA_LAST_BYTE_FILTER + LUA_AUTHENTICATE + LUA_AWAIT_TASK],
+    [paths.luaActions, actions.join('')],
     // The filter keeps the names in the default certificate from hiding other certificates.
     [paths.defaultCertificateList, `${paths.defaultCertificate} ${FALLBACK_HOST}\n`],
     ...renderErrorPages(settings.ErrorPage),
     ...renderMaps(routing),
+    ...challenges.files,
+    ...(isShared ? [[PASSTHROUGH_MAP, renderPassthroughMap(routing)] as const] : []),
   ]);
 }
 
-function publicFrontendLines(settings: ProxySettings, host: HostOptions): readonly string[] {
+function sharedPortSections(routing: Routing, host: HostOptions): readonly string[] {
+  const binds = publicBinds(host, (bind) => [`${bind(routing.settings.HttpsPort)} name https`]);
+  const sections = passthroughSections(routing, [...binds, ...admissionLines(routing.settings, host)]);
+  return sections.map(([title, lines]) => section(title, lines));
+}
+
+function publicFrontendLines(
+  routing: Routing,
+  host: HostOptions,
+  challengeLines: readonly string[],
+): readonly string[] {
+  const { settings } = routing;
+  const isShared = hasPassthrough(routing);
   return [
-    ...listenerLines(settings, host),
+    ...listenerLines(routing, host),
     ...accessLogLines(settings),
     ...handoverLines,
+    ...(isShared ? [`acl over_tls so_name -m str ${OPENING_LISTENER.name}`] : []),
     ...handOverIf('{ stopping }'),
     ...clientLines(settings),
     ...upgradeLines,
-    ...challengeLines(settings),
+    ...challengeLines,
     ...healthLines,
+    SET_HOST,
+    ...(isShared ? misdirectedLines : []),
     ...routingLines,
     ...restorePrefixLines(paths),
   ];
@@ -259,10 +297,11 @@ function rangeAcl(name: string, sample: string, ranges: readonly string[]): read
   return ranges.map((range) => `acl ${name} ${sample} -m ip ${range}`);
 }
 
-function globalLines(description: string): readonly string[] {
+function globalLines(description: string, handsOverListeners: boolean): readonly string[] {
   return [
     `description ${description}`,
-    `stats socket unix@${paths.workerSocket} mode 600 level admin`,
+    // See `Haproxy.replaceWithTransparent`.
+    `stats socket unix@${paths.workerSocket} mode 600 level admin${handsOverListeners ? ' expose-fd listeners' : ''}`,
     `mworker-max-reloads ${MAX_OLD_WORKERS}`,
     `fd-hard-limit ${MAX_FILE_DESCRIPTORS}`,
     `tune.bufsize ${BUFFER_BYTES}`,
@@ -314,18 +353,29 @@ const defaultLines = [
   ...errorFileLines,
 ];
 
-function listenerLines(settings: ProxySettings, { hasIpv6, publishAddresses }: HostOptions): readonly string[] {
+function listenerLines(routing: Routing, host: HostOptions): readonly string[] {
+  const { settings } = routing;
   // The first certificate is the default one, which must not be that of an arbitrary stack.
   const tls = `ssl crt-list ${paths.defaultCertificateList} crt-list ${paths.certificateList}`;
-  const lines = [
-    `bind 0.0.0.0:${settings.HttpPort} name http`,
-    ...withProtocols(`bind 0.0.0.0:${settings.HttpsPort} name https ${tls}`),
-  ];
-  if (hasIpv6)
-    lines.push(
-      `bind :::${settings.HttpPort} v6only name http`,
-      ...withProtocols(`bind :::${settings.HttpsPort} v6only name https ${tls}`),
-    );
+  const isShared = hasPassthrough(routing);
+  const lines = publicBinds(host, (bind) => [
+    `${bind(settings.HttpPort)} name http`,
+    ...(isShared ? [] : withProtocols(`${bind(settings.HttpsPort)} name https ${tls}`)),
+  ]);
+  const { socket, name } = OPENING_LISTENER;
+  if (isShared) lines.push(...withProtocols(`bind ${socket} mode 600 accept-proxy name ${name} ${tls}`));
+  return [...lines, ...admissionLines(settings, host)];
+}
+
+/** Calls `linesOf` for each address family, with a function that returns the start of a `bind` line. */
+function publicBinds({ hasIpv6 }: HostOptions, linesOf: (bind: (port: number) => string) => readonly string[]) {
+  const ipv6 = hasIpv6 ? linesOf((port) => `bind :::${port} v6only`) : [];
+  return [...linesOf((port) => `bind 0.0.0.0:${port}`), ...ipv6];
+}
+
+/** Returns the rules for the new connections of the public listeners. */
+function admissionLines(settings: ProxySettings, { publishAddresses }: HostOptions): readonly string[] {
+  const lines: string[] = [];
   const published = parseRanges(publishAddresses.concat(settings.FloatingAddress ?? []));
   if (publishAddresses.length > 0)
     lines.push(
@@ -436,17 +486,6 @@ const upgradeLines = [
   'http-request add-header Connection upgrade if { req.hdr(upgrade) -m found }',
 ];
 
-/**
- * Responds to every HTTP-01 challenge with its token and the account's thumbprint, so no order has to reach the proxies.
- * The response proves nothing for any other account.
- */
-function challengeLines({ AcmeThumbprint }: ProxySettings): readonly string[] {
-  if (AcmeThumbprint === undefined) return [];
-  const isChallenge = `{ path_beg ${ACME_CHALLENGE_PATH} } { path_reg '^${ACME_CHALLENGE_PATH}[A-Za-z0-9_-]+$' }`;
-  const response = `%[path,field(-1,/)].${AcmeThumbprint}`;
-  return [`http-request return status 200 content-type text/plain lf-string "${response}" if ${isChallenge}`];
-}
-
 /** `ruche-ingress-monitor` changes the map's only entry, which affects no other request. */
 const HEALTH = `str(state),map_str(${paths.health})`;
 
@@ -465,9 +504,10 @@ const HAS_PREFIXES = '@';
 /** In the map of restricted paths, this value keeps the backend that the map of prefixes has selected. */
 const UNRESTRICTED = '-';
 
+const SET_HOST = `http-request set-var(txn.host) ${CANONICAL_HOST} if { req.fhdr(host) -m reg '${HOST_HEADER}' }`;
+
 /** Selects the backend with at most four lookups, regardless of the number of routes. */
 const routingLines = [
-  `http-request set-var(txn.host) ${CANONICAL_HOST} if { req.fhdr(host) -m reg '${HOST_HEADER}' }`,
   `http-request set-var(txn.route) var(txn.host),map_str(${paths.hosts})`,
   `http-request set-var(txn.route) var(txn.host),field(2,.,0),map_str(${paths.wildcards}) unless { var(txn.route) -m found }`,
   `acl has_prefixes var(txn.route) -m beg ${HAS_PREFIXES}`,
@@ -496,6 +536,12 @@ function isRestricted({ route }: Backend): boolean {
   return Allow.length > 0 || [BasicAuth, ForwardAuth, RateLimit, MaxBodyBytes].some((option) => option !== undefined);
 }
 
+/** Returns the backends that get the requests of a host name, by path. A passthrough route gets none. */
+function requestBackends(byPath: ReadonlyMap<string, string>): ReadonlyMap<string, string> {
+  if (!byPath.has(NO_PATH)) return byPath;
+  return new Map([['/', HTTPS_REDIRECT_BACKEND], ...[...byPath].filter(([path]) => path !== NO_PATH)]);
+}
+
 function renderMaps(routing: Routing): ReadonlyArray<readonly [string, string]> {
   const { hosts, backends } = routing;
   const restrictedBackends = new Set([CLOSED_BACKEND, ...backends.filter(isRestricted).map(({ name }) => name)]);
@@ -503,7 +549,8 @@ function renderMaps(routing: Routing): ReadonlyArray<readonly [string, string]> 
   const wildcards: string[] = [];
   const prefixes: string[] = [];
   const restricted: string[] = [];
-  for (const [host, backendsByPath] of hosts) {
+  for (const [host, claimed] of hosts) {
+    const backendsByPath = requestBackends(claimed);
     const onlyBackend = backendsByPath.size === 1 ? backendsByPath.get('/') : undefined;
     const value = onlyBackend ?? `${HAS_PREFIXES}${host}`;
     if (host.startsWith('*.')) wildcards.push(`${host.slice(2)} ${value}\n`);
@@ -544,9 +591,11 @@ function backendLines(
   { sourceAddress }: HostOptions,
 ): readonly string[] {
   const { name, route, cookieKey = name } = backend;
+  const serverLines = servers.map((server) => `server ${server.name} ${serverOptions(server)}`);
+  if (isPassthrough(route)) return [...passthroughBackendLines(route, sourceAddress), ...serverLines];
   const lines = [
     'balance roundrobin',
-    `source ${sourceAddress}`,
+    ...(isBesidePassthrough(route, routing) ? plainBackendLines(sourceAddress) : [`source ${sourceAddress}`]),
     `timeout server ${route.TimeoutMs}`,
     ...failedRequestLines(route),
     MARK_STREAMS,
@@ -564,7 +613,7 @@ function backendLines(
       `dynamic-cookie-key ${cookieKey}`,
     );
   }
-  return [...lines, ...servers.map((server) => `server ${server.name} ${serverOptions(server)}`)];
+  return [...lines, ...serverLines];
 }
 
 /** Returns what follows the name of a server, both in the configuration and in the command `add server`. */

@@ -60,3 +60,12 @@ test.each([
   for (let count = 0; count < 20; count++) rates.noteRequest({ backend: 'web._', server: 't0', status });
   expect(sample(['0,20'])).toEqual(expected);
 });
+
+test('counts no connection of a passthrough route as an error, although it has no responses', () => {
+  const records = new IngressRecords();
+  records.putService('web', { host: 'a.test', port: 443, tls: 'passthrough' });
+  const backends = planProxy(records.map, NODE_ID)?.routing.backends ?? [];
+  const rates = new ErrorRates();
+  for (const connections of [0, 100]) rates.record('1', `# pxname,svname,stot\nweb._,t0,${connections}`, backends);
+  expect(rates.report).toEqual({});
+});

@@ -2,6 +2,7 @@ import {
   exceedsErrorShare,
   FAILING_ROUTE_SHARE,
   isClientFault,
+  isPassthrough,
   MAX_FAILING,
   MIN_ERRORS,
   type ProxyReport,
@@ -69,7 +70,8 @@ export class ErrorRates {
     const recent = new Map<string, RecentCounts>();
     const failing = new Set<string>();
     const failingTasks = new Set<TaskId>();
-    for (const { name } of backends) {
+    // The proxy sees no response of a passthrough route.
+    for (const { name } of backends.filter(({ route }) => !isPassthrough(route))) {
       const tasks = (servers.get(name) ?? []).map((task) => ({
         ...task,
         counts: withinWindow(sum([this.#recent.get(task.key)?.counts ?? NONE, task.added])),

@@ -59,10 +59,15 @@ async function stopProcesses(directory: string, clock: Clock): Promise<void> {
   if (!hasExited) killNow(-master.pid);
 }
 
-async function readMaster(directory: string): Promise<ProcessIdentity | undefined> {
+interface Master extends ProcessIdentity {
+  /** Set if it has the capability to connect from the addresses of its clients. */
+  readonly isTransparent?: boolean;
+}
+
+async function readMaster(directory: string): Promise<Master | undefined> {
   const text = await readIfExists(join(directory, MASTER_FILE));
-  // Only `Haproxy.start` writes this file, and it does so atomically.
-  return text === undefined ? undefined : (JSON.parse(text) as ProcessIdentity);
+  // Only `Haproxy` writes this file, and it does so atomically.
+  return text === undefined ? undefined : (JSON.parse(text) as Master);
 }
 
 interface Installation extends SystemUser {
@@ -89,6 +94,11 @@ export class Haproxy {
   async isRunning(): Promise<boolean> {
     const master = await readMaster(this.#directory);
     return master !== undefined && (await isAlive(master));
+  }
+
+  /** Whether the running HAProxy can connect from the addresses of its clients. */
+  async isTransparent(): Promise<boolean> {
+    return (await readMaster(this.#directory))?.isTransparent === true;
   }
 
   /** Sends a command to the current worker. See `sendCommand`. */
@@ -133,12 +143,40 @@ export class Haproxy {
    *
    * @throws {RucheError} If HAProxy is not installed, a port is in use, or HAProxy exits.
    */
-  async start(files: ReadonlyMap<string, string>, ports: readonly number[]): Promise<void> {
+  async start(
+    files: ReadonlyMap<string, string>,
+    ports: readonly number[],
+    { isTransparent = false } = {},
+  ): Promise<void> {
     this.#installation = undefined;
     await requireFreePorts(ports);
     await this.#createDirectories();
     for (const [path, content] of files) await this.write(path, content);
-    const [program, args] = await this.#commandLine(['-W', '-S', `unix@${paths.masterSocket},mode,600`]);
+    await this.#startMaster([], isTransparent);
+  }
+
+  /**
+   * Replaces the running HAProxy with one for which `isTransparent` is true, because a process cannot gain a capability. The new one
+   * takes over the listening sockets, so no connection is refused. The old one exits when its last connection has ended.
+   */
+  async replaceWithTransparent(): Promise<void> {
+    const previous = await readMaster(this.#directory);
+    if (previous === undefined) return;
+    // Only the new master must respond at this path.
+    await this.remove(paths.masterSocket);
+    try {
+      await this.#startMaster(['-x', paths.workerSocket], true);
+    } catch (error) {
+      // No later pass could find the old processes, which would keep the ports.
+      killNow(-previous.pid);
+      throw error;
+    }
+    await sendSignal(previous, constants.signals.SIGUSR1);
+  }
+
+  async #startMaster(options: readonly string[], isTransparent: boolean): Promise<void> {
+    const masterOptions = ['-W', '-S', `unix@${paths.masterSocket},mode,600`, ...options];
+    const [program, args] = await this.#commandLine(masterOptions, isTransparent ? ['net_raw'] : []);
     const log = await open(join(this.#directory, LOG_FILE), 'a', 0o600);
     await log.truncate();
     const child = spawn(program, args, { ...this.#environment(), detached: true, stdio: ['ignore', log.fd, log.fd] });
@@ -151,7 +189,7 @@ export class Haproxy {
     const master = child.pid === undefined ? undefined : await identify(child.pid);
     if (master === undefined) throw await this.#failure('start');
     try {
-      await this.write(MASTER_FILE, JSON.stringify(master));
+      await this.write(MASTER_FILE, JSON.stringify({ ...master, isTransparent }));
       await this.#waitForMaster('start', ({ worker }) => worker !== undefined);
     } catch (error) {
       // No later daemon could find a process that is missing from the file.
@@ -266,9 +304,15 @@ export class Haproxy {
     return { cwd: this.#directory, env: { PATH: process.env.PATH } };
   }
 
-  async #commandLine(options: readonly string[]): Promise<[string, string[]]> {
+  async #commandLine(options: readonly string[], capabilities: readonly string[] = []): Promise<[string, string[]]> {
     const { program, ...user } = await this.#findInstallation();
-    return withoutOomProtection('setpriv', [...unprivileged(user), program, '-f', paths.configuration, ...options]);
+    return withoutOomProtection('setpriv', [
+      ...unprivileged(user, capabilities),
+      program,
+      '-f',
+      paths.configuration,
+      ...options,
+    ]);
   }
 
   async #findInstallation(): Promise<Installation> {

@@ -9,6 +9,7 @@ import {
   MAX_PROXY_MESSAGE,
   MAX_REJECTED_CERTIFICATES,
   type NodeId,
+  needsCertificate,
   type ProxyReport,
   proxySettingsKey,
   type RouteTraffic,
@@ -35,6 +36,7 @@ import { Haproxy } from './haproxy.ts';
 import { withKeptPorts } from './kept-ports.ts';
 import { LastNodes } from './last-nodes.ts';
 import { type Omission, summarizeOmissions } from './omitted-routes.ts';
+import { hasPassthrough } from './passthrough.ts';
 import { PasswordFiles, savedUsers } from './password-files.ts';
 import { findAssignment, type ProxyPlan, planProxy, type Records, type Routing, serversOfBackend } from './plan.ts';
 import { AssetVersions, VERSIONS_MAP } from './repeated-assets.ts';
@@ -322,6 +324,7 @@ export class IngressProxy {
       worker = await this.#findWorker();
       if (worker !== undefined) await this.#applyServers(worker, plan);
     }
+    worker &&= await this.#grantTransparency(worker, plan);
     if (worker !== undefined && this.#awaitsReload(worker, plan)) this.#pendingReload ??= Promise.withResolvers();
     else this.#endReloadWait();
     if (worker?.configuration.digest === desired.digest)
@@ -338,6 +341,16 @@ export class IngressProxy {
     if (!this.#isClosed) this.#loop.requeueAfter(isBusy ? 0 : CHECK_INTERVAL_MS);
   }
 
+  /** Replaces an HAProxy that has loaded its first passthrough route, and cannot use its clients' addresses. Returns the current worker. */
+  async #grantTransparency(worker: Worker, plan: ProxyPlan): Promise<Worker | undefined> {
+    const isNeeded = hasPassthrough(plan.routing) && this.#isCurrent(worker, plan);
+    if (!isNeeded || (await this.#haproxy.isTransparent())) return worker;
+    await this.#workerLock.run(() => this.#haproxy.replaceWithTransparent());
+    const successor = await this.#findWorker();
+    if (successor !== undefined) await this.#applyServers(successor, plan);
+    return successor;
+  }
+
   async #reconcileFailover(plan: ProxyPlan): Promise<void> {
     if (this.#input === undefined || this.#isClosed) return;
     const { records, nodeId } = this.#input;
@@ -348,7 +361,7 @@ export class IngressProxy {
 
   /** Visitors would get TLS errors from this node. A cluster without HTTPS needs no manager after a reboot. */
   async #awaitsCertificates({ routing }: ProxyPlan): Promise<boolean> {
-    return (await this.#certificates.isStarting()) && routing.backends.some(({ route }) => route.Tls !== 'off');
+    return (await this.#certificates.isStarting()) && routing.backends.some(({ route }) => needsCertificate(route));
   }
 
   /** Finishes drains and applies certificates, which needs no reload. Returns whether more certificates are waiting. */
@@ -439,7 +452,8 @@ export class IngressProxy {
       if (!supportsOverlay) throw ingressError('proxy-needs-overlay');
       const files = await this.#renderFiles(plan);
       const newPorts = ports.filter((port) => !worker?.configuration.ports.includes(port));
-      if (worker === undefined) await this.#haproxy.start(files, newPorts);
+      if (worker === undefined)
+        await this.#haproxy.start(files, newPorts, { isTransparent: hasPassthrough(plan.routing) });
       else
         await this.#workerLock.run(async () => {
           await this.#recordTraffic();

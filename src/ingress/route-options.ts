@@ -101,9 +101,14 @@ function escapeBytes(text: string): string {
   return Buffer.from(text, 'latin1').toString('hex').replaceAll(/../g, '\\x$&');
 }
 
-function redirectLines({ Tls, Redirect }: HttpRoute, { HttpsPort }: ProxySettings): readonly string[] {
-  const redirectTo = (origin: string) => `http-request redirect location ${origin}%[pathq] code 308`;
-  const secureOrigin = (host: string) => `https://${host}${HttpsPort === 443 ? '' : `:${HttpsPort}`}`;
+const redirectTo = (origin: string) => `http-request redirect location ${origin}%[pathq] code 308`;
+
+/** Returns the rule that redirects a request to HTTPS, by default with its own host name. */
+export function redirectToHttps({ HttpsPort }: ProxySettings, host = '%[var(txn.host)]'): string {
+  return redirectTo(`https://${host}${HttpsPort === 443 ? '' : `:${HttpsPort}`}`);
+}
+
+function redirectLines({ Tls, Redirect }: HttpRoute, settings: ProxySettings): readonly string[] {
   const lines: string[] = [];
   if (Redirect !== undefined) {
     const isRedirected = `{ var(txn.host) -m str ${Redirect.From.join(' ')} }`;
@@ -114,10 +119,9 @@ function redirectLines({ Tls, Redirect }: HttpRoute, { HttpsPort }: ProxySetting
         `${redirectTo(`${origin}:%[req.fhdr(host),field(2,:)]`)} if ${isRedirected} { req.fhdr(host) -m sub : }`,
         `${redirectTo(origin)} if ${isRedirected}`,
       );
-    } else lines.push(`${redirectTo(secureOrigin(Redirect.To))} if ${isRedirected}`);
+    } else lines.push(`${redirectToHttps(settings, Redirect.To)} if ${isRedirected}`);
   }
-  if (Tls !== 'off')
-    lines.push(`${redirectTo(secureOrigin('%[var(txn.host)]'))} unless { var(txn.scheme) -m str https }`);
+  if (Tls !== 'off') lines.push(`${redirectToHttps(settings)} unless { var(txn.scheme) -m str https }`);
   return lines;
 }
 

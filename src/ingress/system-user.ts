@@ -16,8 +16,9 @@ export async function findSystemUser(user: string): Promise<SystemUser> {
   return { uid, gid };
 }
 
-/** Returns the options of `setpriv` for a program that runs as this user, and whose only privilege is to bind low ports. */
-export function unprivileged({ uid, gid }: SystemUser): readonly string[] {
-  const capabilities = ['inh-caps', 'ambient-caps', 'bounding-set'].map((set) => `--${set}=-all,+net_bind_service`);
+/** Returns the options of `setpriv` for a program that runs as this user, and can only bind low ports, unless it gets `further` capabilities. */
+export function unprivileged({ uid, gid }: SystemUser, further: readonly string[] = []): readonly string[] {
+  const granted = ['net_bind_service', ...further].map((name) => `+${name}`).join(',');
+  const capabilities = ['inh-caps', 'ambient-caps', 'bounding-set'].map((set) => `--${set}=-all,${granted}`);
   return [`--reuid=${uid}`, `--regid=${gid}`, '--clear-groups', '--no-new-privs', ...capabilities];
 }

@@ -50,6 +50,14 @@ core.register_action('await_task', { 'http-req' }, function(txn)
 end)
 `;
 
+/** Defines `lua.await_tls_task`, which is the same action for connections. It must follow `LUA_AWAIT_TASK`. */
+export const LUA_AWAIT_TLS_TASK = `
+core.register_action('await_tls_task', { 'tcp-req' }, function(txn)
+  local outcome = await_task(txn)
+  if outcome then txn:set_var('txn.wait', outcome) end
+end)
+`;
+
 /** Counts the requests that have begun to wait, and have not ended yet. */
 export const WAITING_TABLE = {
   name: 'waiting',
@@ -59,10 +67,27 @@ export const WAITING_TABLE = {
 /** Only with this option does HAProxy notice that a client has left. The backend of a route must not have it, because it also aborts half-closed connections. */
 export const NOTICE_CLOSED_CLIENTS = 'option abortonclose';
 
-const IS_WAITING_ROUTE = `{ var(txn.route),map_str(${WAITING_MAP}) -m found }`;
+export const IS_WAITING_ROUTE = `{ var(txn.route),map_str(${WAITING_MAP}) -m found }`;
 const HAS_OUTCOME = '{ var(txn.wait) -m found }';
 /** nginx logs this status for a client that has left. */
 const DROP_REQUEST = 'http-request return status 499';
+
+/** Returns the rules that wait unless too many others do. They set `txn.wait` as the action does. */
+const waitLines = (ruleSet: string, action: string): readonly string[] => [
+  `${ruleSet} track-sc1 var(txn.route) table ${WAITING_TABLE.name}`,
+  `${ruleSet} track-sc2 str(all) table ${WAITING_TABLE.name}`,
+  `${ruleSet} set-var(txn.waiting_before) sc2_conn_cur`,
+  `acl has_no_room sc1_conn_cur gt ${MAX_WAITING_PER_ROUTE}`,
+  `acl has_no_room sc2_conn_cur gt ${MAX_WAITING_PER_PROXY}`,
+  `${ruleSet} set-var(txn.wait) str(expired) if has_no_room`,
+  `${ruleSet} ${action} unless ${HAS_OUTCOME}`,
+];
+
+/** The rules that hold a TLS connection of a passthrough route, and close it if its time runs out. */
+export const waitingConnectionLines = [
+  ...waitLines('tcp-request content', 'lua.await_tls_task'),
+  'tcp-request content reject unless { var(txn.wait) -m str over }',
+];
 
 /**
  * The last `http-request` rules of the public frontend, after it has set `txn.route`. All but the first apply only to a
@@ -82,13 +107,7 @@ export const waitingLines = (handOverIf: (condition: string) => readonly string[
   '.if version_atleast(2.8)',
   ...handOverIf('{ fc_http_major eq 1 } !{ so_name -m beg handover- }'),
   '.endif',
-  `http-request track-sc1 var(txn.route) table ${WAITING_TABLE.name}`,
-  `http-request track-sc2 str(all) table ${WAITING_TABLE.name}`,
-  'http-request set-var(txn.waiting_before) sc2_conn_cur',
-  `acl has_no_room sc1_conn_cur gt ${MAX_WAITING_PER_ROUTE}`,
-  `acl has_no_room sc2_conn_cur gt ${MAX_WAITING_PER_PROXY}`,
-  'http-request set-var(txn.wait) str(expired) if has_no_room',
-  `http-request lua.await_task unless ${HAS_OUTCOME}`,
+  ...waitLines('http-request', 'lua.await_task'),
   `${DROP_REQUEST} unless ${HAS_OUTCOME}`,
   ...handOverIf('{ stopping }'),
   `acl may_have_unread_data req.body_len ge ${SURELY_NOT_FULL_BYTES}`,

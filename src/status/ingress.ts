@@ -23,12 +23,14 @@ import {
   INGRESS_CA_ID,
   isIngressNode,
   isInZone,
+  isPassthrough,
   isPrivateName,
   isReady,
   labelValue,
   type Network,
   type Node,
   nameOf,
+  needsCertificate,
   type ProxySettings,
   proxySettings,
   proxySettingsKey,
@@ -245,7 +247,7 @@ export function routeStatuses(view: View, service: Service, certificateOf: Certi
   const withheld = new Set(Withheld.filter((address) => !hasRouteAddress(Retained, address)).map(routeAddressKey));
   const omissions = omissionsOf(view, service);
   return claimedRoutes(service).flatMap((route) => {
-    const { Hosts, Path, Port, Tls, Redirect, BasicAuth, Maintenance } = route;
+    const { Hosts, Path, Port, Redirect, BasicAuth, Maintenance } = route;
     const authProblem = describeAuthOutage(view, service, route);
     const Tasks = authProblem === undefined ? workingTasks(view, service, route).length : 0;
     const omission = omissions.get(route.Name);
@@ -254,12 +256,13 @@ export function routeStatuses(view: View, service: Service, certificateOf: Certi
         ? { Tasks, ...(Tasks === 0 && { Problem: authProblem ?? describeDeadRoute(view, service, route) }) }
         : { Tasks: 0, Omitted: true, Problem: omission };
     return Hosts.map((Host) => {
-      const Certificate = Tls === 'off' ? undefined : certificateOf(Host);
+      const Certificate = needsCertificate(route) ? certificateOf(Host) : undefined;
+      const tls = isPassthrough(route) ? { Passthrough: true } : Certificate && { Certificate };
       const state = withheld.has(routeAddressKey({ Host, Path })) ? WITHHELD : served;
       const options = Redirect?.From.includes(Host)
         ? { RedirectTo: Redirect.To }
         : { ...(BasicAuth !== undefined && { BasicAuth: true }), ...(Maintenance && { Maintenance }) };
-      return { Host, Path, Port, ...common, ...options, ...state, ...(Certificate && { Certificate }) };
+      return { Host, Path, Port, ...common, ...options, ...state, ...tls };
     });
   });
 }
@@ -391,7 +394,7 @@ export function singleServerWarnings(view: View, services: Iterable<Service>): r
   ];
 }
 
-function urlOf({ Host, Path, Certificate }: RouteStatus, { HttpPort, HttpsPort }: ProxySettings): string {
-  const [scheme, port, defaultPort] = Certificate === undefined ? ['http', HttpPort, 80] : ['https', HttpsPort, 443];
+function urlOf({ Host, Path, Certificate, Passthrough }: RouteStatus, { HttpPort, HttpsPort }: ProxySettings): string {
+  const [scheme, port, defaultPort] = Certificate || Passthrough ? ['https', HttpsPort, 443] : ['http', HttpPort, 80];
   return `${scheme}://${Host}${port === defaultPort ? '' : `:${port}`}${Path === '/' ? '' : Path}`;
 }

@@ -91,8 +91,10 @@ function Charts({ subject }: { subject: Subject }) {
   );
 }
 
-export function RouteAddress({ route: { Host, Path, Certificate }, status }: { route: Route; status: IngressStatus }) {
-  const [scheme, port, defaultPort] = Certificate ? ['https', status.HTTPSPort, 443] : ['http', status.HTTPPort, 80];
+export function RouteAddress({ route, status }: { route: Route; status: IngressStatus }) {
+  const { Host, Path, Certificate, Passthrough } = route;
+  const [scheme, port, defaultPort] =
+    Certificate || Passthrough ? ['https', status.HTTPSPort, 443] : ['http', status.HTTPPort, 80];
   const url = `${scheme}://${Host}${port === defaultPort ? '' : `:${port}`}${Path}`;
   if (Host.startsWith('*')) return <span className="name">{url}</span>;
   return (

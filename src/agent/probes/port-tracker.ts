@@ -6,6 +6,7 @@ import {
   endpointRecordKey,
   equalCanonical,
   httpRoutes,
+  isPassthrough,
   type PortCheckStatus,
   type Probe,
   type ProbeOrigin,
@@ -75,7 +76,8 @@ export function portCheckOf(
 /** Returns the requests of a task's routes, with the shortest path first. */
 function routeRequestsOf(template: TaskTemplate | undefined): RouteRequest[] {
   const routes = httpRoutes(template?.ServiceLabels).toSorted((a, b) => a.Path.length - b.Path.length);
-  return routes.flatMap((route) => routeRequestOf(route, []) ?? []);
+  // A server that orders its own certificate cannot respond over TLS before the CA has reached it.
+  return routes.flatMap((route) => (isPassthrough(route) ? [] : (routeRequestOf(route, []) ?? [])));
 }
 
 interface PortState {

@@ -1,6 +1,7 @@
 export * from './certificate.ts';
 export * from './dns-zone.ts';
 export * from './floating-address.ts';
+export * from './passthrough.ts';
 export * from './password-file.ts';
 export * from './probe-origins.ts';
 export * from './proxy-load.ts';

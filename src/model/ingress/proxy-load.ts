@@ -3,7 +3,7 @@
  * See docs/design/ingress.md.
  */
 import type { BasicAuthUser } from './password-file.ts';
-import type { HttpRoute } from './routes.ts';
+import { type HttpRoute, needsCertificate } from './routes.ts';
 
 /** The estimated time for all routes of a proxy, in milliseconds. A machine that is three times slower still meets the timeout of a load. */
 export const MAX_PROXY_LOAD_MS = 10_000;
@@ -59,8 +59,8 @@ export class ProxyLoad {
 
   /** Returns what `total` would be with a further route, whose service has this number of tasks. */
   totalWith(route: HttpRoute, tasks: number): LoadCost {
-    const { Hosts, Tls, Allow, StripPrefix, BasicAuth, Sticky } = route;
-    const certificates = Tls === 'off' ? [] : Hosts.filter((host) => !this.#certificates.has(host));
+    const { Hosts, Allow, StripPrefix, BasicAuth, Sticky } = route;
+    const certificates = needsCertificate(route) ? Hosts.filter((host) => !this.#certificates.has(host)) : [];
     const users = BasicAuth === undefined || this.#passwordFiles.has(BasicAuth) ? [] : this.#usersOf(BasicAuth);
     const hashes = users.filter(({ isHashed }) => isHashed).length;
     const counts: Record<keyof typeof COST_MS, number> = {
@@ -84,7 +84,7 @@ export class ProxyLoad {
 
   add(route: HttpRoute, tasks: number): void {
     this.#total = this.totalWith(route, tasks);
-    if (route.Tls !== 'off') for (const host of route.Hosts) this.#certificates.add(host);
+    if (needsCertificate(route)) for (const host of route.Hosts) this.#certificates.add(host);
     if (route.BasicAuth !== undefined) this.#passwordFiles.add(route.BasicAuth);
   }
 }

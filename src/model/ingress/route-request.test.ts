@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { routeLabels } from '../../../test/support/ingress/records.ts';
 import {
   followWithinRoute,
   formatRouteRequest,
@@ -53,4 +54,13 @@ test.each([
   const request = requestOf(options) ?? expect.unreachable();
   const url = followWithinRoute(request, urlOfRouteRequest(request), location);
   expect(url && `${url.hostname} ${taskPathOf(request, url)}`).toBe(expected);
+});
+
+test('a passthrough route and the plain HTTP of its host name take no path from each other', () => {
+  const plain = { 'plain.host': 'a.test', 'plain.port': 80, 'plain.tls': 'off' };
+  const routes = httpRoutes(routeLabels({ host: 'a.test', port: 443, tls: 'passthrough', ...plain }));
+  expect(routes.map((route) => routeRequestOf(route, routes))).toEqual([
+    { Host: 'a.test', Path: '/', Port: 443, Scheme: 'https', UsesTls: true },
+    { Host: 'a.test', Path: '/', Port: 80, Scheme: 'http' },
+  ]);
 });

@@ -1,5 +1,5 @@
 import { type ProbeOrigin, probeOrigins } from './probe-origins.ts';
-import type { HttpRoute } from './routes.ts';
+import { type HttpRoute, isPassthrough } from './routes.ts';
 
 /** The limit on `RouteRequest.OtherPaths`. */
 export const MAX_OTHER_PATHS = 64;
@@ -21,6 +21,8 @@ export interface RouteRequest extends ProbeOrigin {
   readonly OtherPaths?: readonly string[];
   /** Set if clients connect to this port of the nodes, and not to the proxy. The request then has no headers of a proxy. */
   readonly PublishedPort?: number;
+  /** Set if the task opens TLS itself. */
+  readonly UsesTls?: true;
 }
 
 /**
@@ -36,7 +38,9 @@ export function routeRequestOf(route: HttpRoute, neighbors: readonly HttpRoute[]
   const [origin] = probeOrigins([{ ...route, Hosts }], [{ protocol: 'http', port: Port, path: route.Path }]);
   if (origin === undefined) return undefined;
   const OtherHosts = Hosts.filter((host) => host !== origin.Host && !host.startsWith('*.'));
-  const nested = neighbors.filter(
+  // A passthrough route gets all TLS connections of its host name, and nothing else.
+  const rivals = isPassthrough(route) ? [] : neighbors.filter((other) => !isPassthrough(other));
+  const nested = rivals.filter(
     (other) =>
       other.Path !== route.Path && isBelow(other.Path, route.Path) && other.Hosts.some((host) => Hosts.includes(host)),
   );
@@ -48,6 +52,7 @@ export function routeRequestOf(route: HttpRoute, neighbors: readonly HttpRoute[]
     ...(OtherHosts.length > 0 && { OtherHosts }),
     ...(Redirect && { Redirect }),
     ...(OtherPaths.length > 0 && { OtherPaths }),
+    ...(isPassthrough(route) && { UsesTls: true }),
   };
 }
 

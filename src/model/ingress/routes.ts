@@ -35,19 +35,25 @@ export const REQUEST_FINISH_MS = 60_000;
 /** How long the proxies ask the last task of a version for the assets that the other version lacks, after it has left. */
 export const LAST_TASK_ASSETS_MS = 3_000;
 
+/**
+ * The path of a passthrough route. Its host name and this path stand for all TLS connections to that name, so another route can
+ * have the plain HTTP of `/`.
+ */
+export const NO_PATH = '';
+
 /** The parsed `ruche.http` labels of one group. */
 export interface HttpRoute {
   /** The group name, or an empty string for the labels without one. */
   readonly Name: string;
   /** All host names that the route claims, including those that it redirects. */
   readonly Hosts: readonly string[];
-  /** `/`, or a prefix without a trailing slash. */
+  /** `/`, or a prefix without a trailing slash. It is `NO_PATH` exactly if `Tls` is `passthrough`. */
   readonly Path: string;
   /** The port of the tasks. */
   readonly Port: number;
   readonly Protocol: (typeof routeProtocols)[number];
   /** With `default`, the cluster's settings select the source. */
-  readonly Tls: CertificateSource | 'default' | 'off';
+  readonly Tls: CertificateSource | 'default' | 'passthrough' | 'off';
   readonly Sticky: boolean;
   readonly TimeoutMs: number;
   /** The admitted clients in CIDR notation. If it is empty, all clients are admitted. */
@@ -66,6 +72,17 @@ export interface HttpRoute {
   readonly ForwardAuth?: ForwardAuth;
   /** How long a request waits for a task during a planned change. If it is absent, `DEFAULT_ROUTE_WAIT_MS` applies. */
   readonly WaitMs?: number;
+}
+
+/** Whether the proxy sends a route's TLS connections to its tasks unopened. */
+export const isPassthrough = ({ Tls }: HttpRoute): boolean => Tls === 'passthrough';
+
+/** Whether the proxy opens a route's TLS, for which the cluster provides a certificate. */
+export const needsCertificate = ({ Tls }: HttpRoute): boolean => Tls !== 'off' && Tls !== 'passthrough';
+
+/** Whether a host name has routes, and none of them can make the cluster order a certificate for it. */
+export function leavesChallengesToService(routesOfHost: readonly HttpRoute[]): boolean {
+  return routesOfHost.length > 0 && routesOfHost.every(({ Tls }) => Tls !== 'acme' && Tls !== 'default');
 }
 
 /** The labels that keep visitors out of a route, each with its name in messages. */
@@ -131,7 +148,8 @@ function parseRoute(spec: { readonly Labels: Labels }, group: string | undefined
   const Hosts = labelValue(spec, 'ruche.http.host', group);
   const Port = labelValue(spec, 'ruche.http.port', group);
   if (Hosts === undefined || Port === undefined) return undefined;
-  const Path = labelValue(spec, 'ruche.http.path', group);
+  const Tls = labelValue(spec, 'ruche.http.tls', group) ?? 'default';
+  const Path = Tls === 'passthrough' ? NO_PATH : labelValue(spec, 'ruche.http.path', group);
   const redirected = labelValue(spec, 'ruche.http.redirect-from', group) ?? [];
   const BasicAuth = labelValue(spec, 'ruche.http.basic-auth', group);
   const Compress = labelValue(spec, 'ruche.http.compress', group);
@@ -146,7 +164,7 @@ function parseRoute(spec: { readonly Labels: Labels }, group: string | undefined
     Path,
     Port,
     Protocol: labelValue(spec, 'ruche.http.protocol', group),
-    Tls: labelValue(spec, 'ruche.http.tls', group) ?? 'default',
+    Tls,
     Sticky: labelValue(spec, 'ruche.http.sticky', group),
     TimeoutMs: labelValue(spec, 'ruche.http.timeout', group),
     Allow: labelValue(spec, 'ruche.http.allow', group) ?? [],
@@ -171,7 +189,7 @@ export function isValidRoute(route: HttpRoute): boolean {
   return (
     (Name === '' || isDnsLabel(Name)) &&
     Hosts.every((host) => hostListType.parse(host)?.[0] === host) &&
-    pathPrefixType.parse(Path) === Path &&
+    (isPassthrough(route) ? NO_PATH : pathPrefixType.parse(Path)) === Path &&
     redirectHosts.every((host) => exactHostListType.parse(host)?.[0] === host) &&
     (StripPrefix === undefined || pathPrefixType.parse(StripPrefix) === StripPrefix) &&
     (BasicAuth === undefined || secretNameOf(`secret:${BasicAuth}`) !== undefined) &&
@@ -203,29 +221,31 @@ export function checkHttpRoutes(spec: ServiceSpec): void {
     if (seen.has(key)) throw modelError('route-duplicate', { host, path });
     seen.add(key);
   }
-  for (const { Name, Path, Protocol, Redirect, StripPrefix, MaxBodyBytes } of httpRoutes(spec.Labels)) {
-    const group = Name || undefined;
-    if (Redirect?.To.startsWith('*.'))
-      throw modelError('spec-unusable', {
-        reason: `a redirect cannot lead to the wildcard ${Redirect.To}: put its target first in ${labelInGroup('ruche.http.host', group)}`,
-      });
-    if (StripPrefix === '/')
-      throw modelError('spec-unusable', {
-        reason: `${labelInGroup('ruche.http.strip-path', group)} has no path to remove: set ${labelInGroup('ruche.http.path', group)}`,
-      });
-    if (MaxBodyBytes !== undefined && Protocol === 'h2c')
-      throw modelError('spec-unusable', {
-        reason: `${labelInGroup('ruche.http.max-body', group)} would block the streams of gRPC: remove it, or use the protocol http`,
-      });
-    if (`${Path}/`.startsWith(ACME_CHALLENGE_PATH))
-      throw modelError('spec-unusable', {
-        reason: `the ingress responds to ${ACME_CHALLENGE_PATH} itself: remove that route, and set ruche.http.tls to acme`,
-      });
-  }
+  for (const route of httpRoutes(spec.Labels)) checkRouteOptions(route);
   const networks = [...(spec.TaskTemplate?.Networks ?? []), ...(spec.Networks ?? [])];
   if (networks.some(({ Target }) => Target === 'host'))
     throw modelError('spec-unusable', {
       reason: 'a service on the host network cannot have HTTP routes: remove the network or the ruche.http labels',
+    });
+}
+
+function checkRouteOptions({ Name, Path, Protocol, Tls, Redirect, StripPrefix, MaxBodyBytes }: HttpRoute): void {
+  const group = Name || undefined;
+  if (Redirect?.To.startsWith('*.'))
+    throw modelError('spec-unusable', {
+      reason: `a redirect cannot lead to the wildcard ${Redirect.To}: put its target first in ${labelInGroup('ruche.http.host', group)}`,
+    });
+  if (StripPrefix === '/')
+    throw modelError('spec-unusable', {
+      reason: `${labelInGroup('ruche.http.strip-path', group)} has no path to remove: set ${labelInGroup('ruche.http.path', group)}`,
+    });
+  if (MaxBodyBytes !== undefined && Protocol === 'h2c')
+    throw modelError('spec-unusable', {
+      reason: `${labelInGroup('ruche.http.max-body', group)} would block the streams of gRPC: remove it, or use the protocol http`,
+    });
+  if (Tls !== 'off' && `${Path}/`.startsWith(ACME_CHALLENGE_PATH))
+    throw modelError('spec-unusable', {
+      reason: `the ingress responds to ${ACME_CHALLENGE_PATH} itself if it has the certificate: remove that route, or set ruche.http.tls to off`,
     });
 }
 

@@ -1,5 +1,5 @@
 /** Which route gets a request, and which routes a service serves while host names or paths move between services. */
-import { type HttpRoute, httpRoutes } from './routes.ts';
+import { type HttpRoute, httpRoutes, isPassthrough, NO_PATH } from './routes.ts';
 
 /** One host name of a route, with the route's path. */
 export interface RouteAddress {
@@ -93,7 +93,8 @@ export function servedRoutes(service: RoutedService): readonly HttpRoute[] {
 
 /**
  * Selects the candidate that gets the requests for an address, as the proxy does: an exact host name hides the wildcard,
- * and then the longest path wins. A path that differs only in case counts as the same one.
+ * and then the longest path wins. A path that differs only in case counts as the same one. Unopened TLS goes to the
+ * passthrough route. Without one, the proxy opens it for the route of `/`.
  *
  * @param candidatesOf Returns the candidates whose route lists a host name or a wildcard.
  */
@@ -105,6 +106,8 @@ export function matchRoute<Candidate extends { readonly route: HttpRoute }>(
   const candidates = exact.length > 0 ? exact : candidatesOf(Host.replace(/^[^.]+/, '*'));
   const covers = (prefix: string) =>
     prefix === '/' || prefix.toLowerCase() === Path.toLowerCase() || Path.startsWith(`${prefix}/`);
+  const passthrough = Path === NO_PATH ? candidates.find(({ route }) => isPassthrough(route)) : undefined;
+  if (passthrough !== undefined) return passthrough;
   const matching = candidates.filter(({ route }) => covers(route.Path));
   return matching.sort((a, b) => b.route.Path.length - a.route.Path.length)[0];
 }
@@ -117,7 +120,9 @@ export function matchRoute<Candidate extends { readonly route: HttpRoute }>(
  * @param taskRoutes The routes of the task's own version.
  */
 export function routeTarget(route: HttpRoute, taskRoutes: readonly HttpRoute[]): RouteTarget | undefined {
-  const counterpart = taskRoutes.includes(route) ? route : findCounterpart(route, taskRoutes);
+  // A port takes either TLS or plain HTTP.
+  const alike = taskRoutes.filter((own) => isPassthrough(own) === isPassthrough(route));
+  const counterpart = alike.includes(route) ? route : findCounterpart(route, alike);
   return counterpart && { Name: route.Name, Port: counterpart.Port, Protocol: counterpart.Protocol };
 }
 

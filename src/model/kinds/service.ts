@@ -1,5 +1,6 @@
 import { STACK_LABEL } from '../access/grant.ts';
 import { CONTINUOUS_BACKUPS } from '../backup/chain.ts';
+import { passthroughFeatures } from '../ingress/passthrough.ts';
 import { routeSecretNames } from '../ingress/routes.ts';
 import { allowedRanges, claimedRoutes } from '../ingress/serving.ts';
 import { type ApiObject, sharedStruct, toApiObject } from '../json/api-form.ts';
@@ -51,6 +52,7 @@ export const serviceKind: Kind<Service, ServiceIndex> = {
     ...labelFeatures(service.Spec.Labels, 'service'),
     ...labelFeatures(enabledLabels(containerOf(service)), 'container'),
     ...(backupIntervalOf(service.Spec) === undefined ? [] : [CONTINUOUS_BACKUPS]),
+    ...passthroughFeatures(service.Spec.Labels),
   ],
   nameOf: (service) => service.Spec.Name,
   indexes: {

@@ -58,7 +58,7 @@ export const ingressLabels = {
     type: tlsType,
     defaultText: 'the value of ruche.ingress.default-tls',
     description:
-      "Selects the certificate: from an ACME CA such as Let's Encrypt, from the cluster's internal CA, or from a secret that contains the chain and the key. HTTP then redirects to HTTPS. With off, the route is served over plain HTTP.",
+      "Selects the certificate: from an ACME CA such as Let's Encrypt, from the cluster's internal CA, or from a secret that contains the chain and the key. HTTP then redirects to HTTPS. With passthrough, TLS goes to the service unopened. With off, the route is served over plain HTTP.",
   },
   'ruche.http.protocol': {
     ...routeOption,

@@ -135,7 +135,7 @@ export const routeTimeoutType: LabelType<number> = {
   },
 };
 
-const MAX_ROUTE_WAIT_MS = 600_000;
+export const MAX_ROUTE_WAIT_MS = 600_000;
 
 /** The parsed value is in whole milliseconds. `off` is 0. */
 export const routeWaitType: LabelType<number> = {
@@ -176,11 +176,13 @@ export const errorPageType: LabelType<string> = {
   },
 };
 
-export const tlsType: LabelType<CertificateSource | 'off'> = {
-  name: 'acme, internal, secret:NAME, off',
-  expected: 'acme, internal, secret:NAME or off',
+export const tlsType: LabelType<CertificateSource | 'passthrough' | 'off'> = {
+  name: 'acme, internal, secret:NAME, passthrough, off',
+  expected: 'acme, internal, secret:NAME, passthrough or off',
   parse: (text) =>
-    text === 'acme' || text === 'internal' || text === 'off' || isSecretSource(text) ? text : undefined,
+    text === 'acme' || text === 'internal' || text === 'passthrough' || text === 'off' || isSecretSource(text)
+      ? text
+      : undefined,
 };
 
 export const httpsUrlType: LabelType<string> = {

@@ -1,4 +1,5 @@
 import { modelError } from '../errors.ts';
+import { checkPassthrough } from '../ingress/passthrough.ts';
 import { checkHttpRoutes } from '../ingress/routes.ts';
 import { canonical, NEWEST_MINOR } from '../json/canonical.ts';
 import type { Integer } from '../json/schema.ts';
@@ -84,6 +85,7 @@ function checkServiceSpec(spec: ServiceSpec): void {
   checkEndpoint(spec.EndpointSpec);
   checkLabels(spec.Labels, 'service');
   checkHttpRoutes(spec);
+  checkPassthrough([spec]);
   checkCanaryLabels(spec);
   checkCronLabels(spec);
   checkAutoscaleLabels(spec);

@@ -72,7 +72,7 @@ export function hostRules(desired: DesiredNetworks): RuleSet {
     ]),
     chains: new Map([
       ...chains,
-      ...hostReplyChains(),
+      ...hostReplyChains(mesh && desired.proxyPorts && uplinkName(mesh.id)),
       ...proxyClientChains(desired),
       dropRoutedChain,
       [

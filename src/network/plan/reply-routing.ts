@@ -1,11 +1,15 @@
 import { LINK_PREFIX } from './names.ts';
-import { NAME_SERVER } from './uplink.ts';
+import { hostAddressFor, NAME_SERVER } from './uplink.ts';
 
 type Chains = ReadonlyArray<readonly [string, readonly string[]]>;
 
 /** The conntrack mark bit for a connection whose replies would leave through the wrong link. */
 const PINNED_MARK = '0x8000000';
 export const IS_PINNED = `ct mark & ${PINNED_MARK} != 0`;
+
+/** The further bit for a connection that the HTTP proxy has opened from the address of its client. */
+const PROXIED_MARK = '0x10000000';
+const PINNED_AND_PROXIED = '0x18000000';
 
 /** The IPv4 dummy address (RFC 7600). No network uses it, so it follows the host's default route. */
 const DUMMY_ADDRESS = '192.0.0.8';
@@ -19,10 +23,22 @@ const AFTER_ROUTING = -2_000;
 /**
  * Returns the host's chains for outside clients whose addresses are in the subnet of a cluster network. The host has a
  * route into that network only if none of its own routes overlaps it, so these clients are behind the default route.
+ *
+ * The same chains deliver the replies to a connection that the HTTP proxy has opened from its client's address. They route those as if
+ * they were addressed to the host, which would otherwise forward them to the client.
+ *
+ * @param proxyLink The link to the ingress network, if the cluster has HTTP proxies.
  */
-export function hostReplyChains(): Chains {
+export function hostReplyChains(proxyLink?: string): Chains {
   const match = `fib saddr oifname "${LINK_PREFIX}*" iifname != "${LINK_PREFIX}*" iifname != "lo" fib daddr type local`;
-  return replyChains(`meta nfproto ipv4 ${match}`, DUMMY_ADDRESS);
+  if (proxyLink === undefined) return replyChains(`meta nfproto ipv4 ${match}`, DUMMY_ADDRESS);
+  const isProxied = `meta nfproto ipv4 meta l4proto tcp oifname "${proxyLink}" fib saddr type != local`;
+  const pin = `${isProxied} ct mark set ct mark | ${PINNED_AND_PROXIED}`;
+  return [
+    ...replyChains(`meta nfproto ipv4 ${match}`, DUMMY_ADDRESS, [`ct mark & ${PROXIED_MARK} != 0 goto to_proxy`]),
+    ['pin_proxied', ['type nat hook output priority -150;', pin]],
+    ['to_proxy', [`ct direction reply ip daddr set ${hostAddressFor(true)}`]],
+  ];
 }
 
 /** The link through which a task receives the connections to its published ports. */

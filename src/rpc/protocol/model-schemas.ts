@@ -160,6 +160,7 @@ const comparedRequest = object(
     Redirect: object({ From: routeHosts, To: hostName }),
     OtherPaths: list(routePath, MAX_OTHER_PATHS),
     PublishedPort: port,
+    UsesTls: oneOf(true),
   },
 );
 export const releaseCheck = object(

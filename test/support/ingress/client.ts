@@ -12,6 +12,7 @@ const TIMEOUT_MS = 20_000;
 export interface Target extends https.RequestOptions {
   /** The host name of the route. `host` is the address of the proxy. */
   readonly name: string;
+  readonly ALPNProtocols?: string[];
 }
 
 export interface Reply {

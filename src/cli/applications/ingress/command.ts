@@ -351,9 +351,11 @@ function formatIngressStatus(status: IngressStatus): string {
   const section = (title: string, summary: string, rows: readonly (readonly string[])[]) =>
     [`${paint('bold', `${title}:`)} ${summary}`, ...alignColumns(rows).map((row) => `  ${row}`)].join('\n');
   const routeRows = Routes.map((route) => {
-    const [scheme, port, defaultPort] = route.Certificate ? ['https', HTTPSPort, 443] : ['http', HTTPPort, 80];
+    const [scheme, port, defaultPort] =
+      route.Certificate || route.Passthrough ? ['https', HTTPSPort, 443] : ['http', HTTPPort, 80];
     const url = `${scheme}://${route.Host}${port === defaultPort ? '' : `:${port}`}${route.Path}`;
-    const certificate = route.Certificate ? describeCertificate(route.Certificate) : 'no TLS';
+    const withoutCertificate = route.Passthrough ? 'TLS by the service' : 'no TLS';
+    const certificate = route.Certificate ? describeCertificate(route.Certificate) : withoutCertificate;
     const problem = Enabled ? (routeProblem(route) ?? '') : '';
     if (route.RedirectTo !== undefined) return [url, `redirects to ${route.RedirectTo}`, '', certificate, problem];
     const target = `${route.Service}:${route.Port}${route.BasicAuth ? ' (password)' : ''}`;

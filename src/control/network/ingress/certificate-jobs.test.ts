@@ -112,6 +112,17 @@ test('orders by default once no proxy is starting, renews, and orders again from
   expect(await on(62, running(2), swarm({ 'acme-directory': 'https://ca.test/dir' }))).toEqual(['ca.test on day 62']);
 });
 
+test('orders for a name whose route has got its challenges only after the proxies have reloaded', async () => {
+  const { at, ca } = setUp();
+  await at(0, swarm(), routed({ tls: 'off' }), running());
+  const service = serviceObject();
+  const specWith = (tls: string) => ({ ...service.Spec, Labels: routeLabels({ host: HOST, port: 80, tls }) });
+  const object = { ...service, Spec: specWith('acme'), PreviousSpec: specWith('off') };
+  await at(MINUTE_MS, { kind: 'put', table: 'service', object, newVersion: true });
+  await at(2 * MINUTE_MS);
+  expect(ca.orderMinutes).toEqual([2]);
+});
+
 test("renews within the CA's window if that is earlier, and otherwise at the usual time", async () => {
   const { on, ca } = setUp();
   await on(0, swarm(), routed(), running());

@@ -17,12 +17,15 @@ import {
   isIngressNode,
   isRehearsal,
   labelValue,
+  leavesChallengesToService,
   type Node,
   type NodeId,
   parseInstant,
   proxySettings,
+  routesOfHost,
   type Service,
   secretNameOf,
+  servedRoutes,
   zoneReportOf,
 } from '../../../model/index.ts';
 import type { Changed, View } from '../../../store/index.ts';
@@ -44,6 +47,9 @@ const SECRET_WARNING_MS = 14 * DAY_MS;
 
 /** How long orders wait for all proxies after the ingress was enabled or its settings were changed. */
 const PROXY_START_MS = 60_000;
+
+/** A proxy has loaded a changed route after this time, because it reloads at most once a second. */
+const PROXY_RELOAD_MS = 3_000;
 
 /** `expiresAt` is a wall-clock time. */
 export type IssuedCertificate = KeyedCertificate & { readonly expiresAt: Instant };
@@ -258,12 +264,30 @@ function acmeCertificateJob(issuer: CertificateIssuer): LeaderJob<AcmeOrder, Iss
     },
     dueAt: (view, host) => {
       if (awaitsDelegation(view, host)) return undefined;
-      const readyAt = proxiesReadyAt(view);
-      return readyAt === undefined ? undefined : Math.max(readyAt, nextAttemptAt(view, host));
+      const [readyAt, answeredAt] = [proxiesReadyAt(view), challengesAnsweredAt(view, host)];
+      if (readyAt === undefined || answeredAt === undefined) return undefined;
+      return Math.max(readyAt, answeredAt, nextAttemptAt(view, host));
     },
     perform: (order, signal) => issuer.order(order, signal),
     record: recordAttempt,
   };
+}
+
+/**
+ * Returns from when the proxies respond to the challenges of a host name, or `undefined` while its routes get them. An earlier
+ * order would fail, and its backoff would delay the certificate by a minute.
+ */
+function challengesAnsweredAt(view: View, host: string): Instant | undefined {
+  const services = [...view.find('service', 'host', host)];
+  const served = services.flatMap(servedRoutes).filter(({ Hosts }) => Hosts.includes(host));
+  if (leavesChallengesToService(served)) return undefined;
+  const switched = services.filter(({ PreviousSpec }) =>
+    leavesChallengesToService(routesOfHost(PreviousSpec?.Labels, host)),
+  );
+  return Math.max(
+    0,
+    ...switched.map(({ UpdatedAt }) => (parseInstant(UpdatedAt) ?? 0) - clockOffsetMs(view) + PROXY_RELOAD_MS),
+  );
 }
 
 /** Returns `undefined` for a node that is down, is no ingress node, or has reported that its proxy cannot start. */

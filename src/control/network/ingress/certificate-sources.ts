@@ -14,6 +14,7 @@ import {
   isPrivateName,
   LETS_ENCRYPT_DIRECTORY,
   labelValue,
+  needsCertificate,
   parsePasswordFile,
   passwordSecretNames,
   routeSecretNames,
@@ -42,10 +43,12 @@ export interface DesiredCertificate {
   readonly failure: CertificateFailure['Spec'] | undefined;
 }
 
-/** Returns `undefined` if no route of the host name uses TLS. */
+/** Returns `undefined` if no route of the host name needs a certificate. */
 export function desiredCertificate(view: View, host: string): DesiredCertificate | undefined {
   const routes = [...view.find('service', 'host', host)].flatMap(({ Spec, Internal }) => {
-    const retained = Internal.RouteTransfer?.Retained.filter(({ Hosts, Tls }) => Tls !== 'off' && Hosts.includes(host));
+    const retained = Internal.RouteTransfer?.Retained.filter(
+      (route) => needsCertificate(route) && route.Hosts.includes(host),
+    );
     return [...tlsRoutes([Spec], host), ...(retained ?? [])];
   });
   if (routes.length === 0) return undefined;
@@ -64,7 +67,7 @@ export function desiredCertificate(view: View, host: string): DesiredCertificate
 }
 
 function tlsRoutes(specs: readonly ServiceSpec[], host: string): readonly HttpRoute[] {
-  return specs.flatMap(({ Labels }) => routesOfHost(Labels, host)).filter(({ Tls }) => Tls !== 'off');
+  return specs.flatMap(({ Labels }) => routesOfHost(Labels, host)).filter(needsCertificate);
 }
 
 /**
@@ -75,7 +78,9 @@ function namedSources(routes: readonly HttpRoute[]): readonly CertificateSource[
   const sorted = routes
     .filter(({ Tls }) => Tls !== 'default')
     .sort((a, b) => a.Path.length - b.Path.length || compareText(a.Path, b.Path));
-  return [...new Set(sorted.flatMap(({ Tls }) => (Tls === 'off' || Tls === 'default' ? [] : [Tls])))];
+  return [
+    ...new Set(sorted.flatMap(({ Tls }) => (Tls === 'off' || Tls === 'passthrough' || Tls === 'default' ? [] : [Tls]))),
+  ];
 }
 
 function defaultSource(view: View, host: string): 'acme' | 'internal' {
@@ -178,7 +183,7 @@ export function describeOverruled(source: CertificateSource, overruled: readonly
 
 /** Returns a warning for each host name of a spec that would not get the certificate that its user expects. */
 export function certificateWarnings(view: View, spec: ServiceSpec, serviceId: ServiceId): readonly string[] {
-  const hosts = new Set(httpRoutes(spec.Labels).flatMap(({ Hosts, Tls }) => (Tls === 'off' ? [] : Hosts)));
+  const hosts = new Set(httpRoutes(spec.Labels).flatMap((route) => (needsCertificate(route) ? route.Hosts : [])));
   const prefersAcme = labelValue(view.cluster()?.Spec ?? {}, 'ruche.ingress.default-tls') === 'acme';
   return [...hosts].flatMap((host) => {
     const others = [...view.find('service', 'host', host)].filter(({ ID }) => ID !== serviceId);

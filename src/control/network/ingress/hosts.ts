@@ -1,6 +1,7 @@
 import type { RucheError } from '../../../base/index.ts';
 import {
   belongsToPreview,
+  checkPassthrough,
   claimsConflict,
   claimsOfHost,
   type HostClaim,
@@ -55,6 +56,17 @@ function* claimsOfOtherServices(view: View, host: string, serviceId: ServiceId |
     if (other.ID === serviceId) continue;
     for (const taken of claimsOfHost(other.Spec, host)) yield { other, taken };
   }
+}
+
+/**
+ * Throws if a route of the spec and one of another service cannot share a host name, because one of them is a passthrough route.
+ * A deployment checks its whole revision instead, because its services change one after the other.
+ */
+export function checkPassthroughOfHosts(view: View, spec: ServiceSpec, serviceId?: ServiceId): void {
+  const services = new Set(hostClaims(spec).flatMap(({ host }) => [...view.find('service', 'host', host)]));
+  const stack = spec.Labels?.[STACK_LABEL];
+  const others = [...services].filter(({ ID, Spec }) => ID !== serviceId && Spec.Labels?.[STACK_LABEL] === stack);
+  checkPassthrough([spec, ...others.map(({ Spec }) => Spec)]);
 }
 
 /** Returns the preconditions that keep the result of `findHostConflict` valid until the commit. */

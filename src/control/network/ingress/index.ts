@@ -15,7 +15,13 @@ export {
 export { certificateRenewal } from './certificate-writes.ts';
 export { currentOperationOf, finishLimits, isLastOfVersion } from './finishing.ts';
 export { checkAuthServices, findAuthService } from './forward-auth.ts';
-export { displacedPreviewServices, displacementWarnings, findHostConflict, hostPreconditions } from './hosts.ts';
+export {
+  checkPassthroughOfHosts,
+  displacedPreviewServices,
+  displacementWarnings,
+  findHostConflict,
+  hostPreconditions,
+} from './hosts.ts';
 export {
   checkProxyPortsFree,
   disabledIngressWarnings,

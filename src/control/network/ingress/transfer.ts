@@ -6,8 +6,10 @@ import {
   hasFeatureLevel,
   hasRouteAddress,
   httpRoutes,
+  isPassthrough,
   LEVEL_0_8,
   matchRoute,
+  NO_PATH,
   type RouteAddress,
   type RouteTransfer,
   routeAddresses,
@@ -79,6 +81,8 @@ function lastingGuards(served: readonly HttpRoute[], labeled: readonly HttpRoute
   return [...addresses.values()].flatMap((address) => {
     const [old, next] = [routeFor(served, address), routeFor(labeled, address)];
     if (old === undefined || next === undefined || !losesGuard(old, next)) return [];
+    // The proxy cannot serve a path with a passthrough route, or unopened TLS with another one.
+    if (isPassthrough(next) !== (address.Path === NO_PATH)) return [];
     const { BasicAuth = next.BasicAuth, ForwardAuth = next.ForwardAuth } = old;
     const Allow = old.Allow.length > 0 ? old.Allow : next.Allow;
     const guards = { Allow, ...(BasicAuth && { BasicAuth }), ...(ForwardAuth && { ForwardAuth }) };

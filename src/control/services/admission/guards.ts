@@ -5,6 +5,7 @@ import {
   guardsOf,
   type HttpRoute,
   httpRoutes,
+  isPassthrough,
   labelInGroup,
   matchRoute,
   OFF,
@@ -66,7 +67,7 @@ function findSuccessors(before: readonly OwnedRoute[], after: readonly OwnedRout
     if (guarded === undefined || open === undefined) return [];
     // The requests of a removed route go to a shorter path. That exposes its pages only if it leads to the same server.
     const isSameServer = open.spec.Name === guarded.spec.Name && open.route.Port === guarded.route.Port;
-    return open.route.Path === address.Path || isSameServer ? { guarded, open } : [];
+    return open.route.Path === address.Path || isSameServer || isPassthrough(open.route) ? { guarded, open } : [];
   });
   // A route that gets another host name or path is still the same one.
   const byName = guardedRoutes.flatMap((guarded) => {

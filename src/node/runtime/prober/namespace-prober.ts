@@ -4,6 +4,7 @@ import type { ProbeRequest, ProbeResult, Prober } from '../../../agent/index.ts'
 import { formatMs, messageOf, unreachable } from '../../../base/index.ts';
 import { isRouteHost } from '../../../model/index.ts';
 import {
+  errorCode,
   type FilterInstruction,
   NativeSocket,
   reachablePorts,
@@ -13,6 +14,7 @@ import {
 import { type Exchange, exchangeOf, type PortRequest, type Reply } from './exchange.ts';
 import { describeListeners, portsWithoutWildcard } from './listeners.ts';
 import { type SendRequest, visitSite } from './redirects.ts';
+import { type Channel, openTls } from './tls-channel.ts';
 
 /**
  * Accepts only packets from the loopback device. No other machine can then complete a connection, even if the task changes its routes
@@ -98,32 +100,34 @@ async function findListeners(sandbox: Sandbox): Promise<ProbeResult> {
 
 /** Takes ownership of the socket. The timeout applies to the connection, and again to the response. */
 async function runProbe(socket: NativeSocket, sandbox: Sandbox, request: PortRequest): Promise<Reply> {
-  const { target, timeoutMs } = request;
+  const { target, origin, timeoutMs } = request;
   const exchange = exchangeOf(request);
   let reply: Reply | undefined;
+  let channel: Channel = socket;
   try {
     socket.bind({ host: '127.0.0.1', port: 0 });
     socket.closeAfter(timeoutMs);
     await socket.connect({ host: sandbox.address, port: target.port });
     if (exchange === undefined) return 'connected';
     socket.closeAfter(timeoutMs);
-    await socket.write([Buffer.from(exchange.request)]);
-    reply = await readReply(socket, exchange);
+    if (origin?.UsesTls) channel = await openTls(socket, origin.Host);
+    await channel.write([Buffer.from(exchange.request)]);
+    reply = await readReply(channel, exchange);
     return reply;
   } catch (cause) {
     if (socket.isClosed) return 'timeout';
     throw cause;
   } finally {
-    if (typeof reply === 'number' || typeof reply === 'object') void discardBody(socket);
+    if (typeof reply === 'number' || typeof reply === 'object') void discardBody(socket, channel);
     else socket.close();
   }
 }
 
-async function readReply(socket: NativeSocket, { parse }: Exchange): Promise<Reply> {
+async function readReply(channel: Channel, { parse }: Exchange): Promise<Reply> {
   const buffer = Buffer.allocUnsafe(READ_BYTES);
   let received = '';
   for (let reads = 0; reads < MAX_READS; reads++) {
-    const length = await socket.read(buffer);
+    const length = await channel.read(buffer);
     if (length === 0) return 'closed';
     received += buffer.toString('latin1', 0, length);
     const reply = parse(received);
@@ -133,12 +137,12 @@ async function readReply(socket: NativeSocket, { parse }: Exchange): Promise<Rep
 }
 
 /** Servers log an error if the client disconnects before the end of the response. */
-async function discardBody(socket: NativeSocket): Promise<void> {
+async function discardBody(socket: NativeSocket, channel: Channel): Promise<void> {
   const buffer = Buffer.allocUnsafe(READ_BYTES);
   socket.closeAfter(BODY_WAIT_MS);
   for (let reads = 0; reads < MAX_READS; reads++) {
     // The status has decided the probe, so an error only ends the body.
-    const length = await socket.read(buffer).catch(() => 0);
+    const length = await channel.read(buffer).catch(() => 0);
     if (length === 0) break;
   }
   socket.close();
@@ -174,13 +178,21 @@ function describeSilence(
 }
 
 async function describeError(request: PortRequest, sandbox: Sandbox, cause: unknown): Promise<ProbeResult> {
-  if (!(cause instanceof SystemCallError)) return error(messageOf(cause));
   const { port, protocol } = request.target;
+  if (!(cause instanceof SystemCallError))
+    return request.origin?.UsesTls ? describeTlsError(port, cause) : error(messageOf(cause));
   const reason = `${cause.reason} on port ${port}`;
   const namesListeners = protocol === 'h2c' || request.namesListeners;
   // The listeners are only a hint, and the namespace may be gone by now.
   const listeners = namesListeners ? await readListeners(sandbox.path).catch(() => undefined) : undefined;
   return failure(listeners === undefined ? reason : `${reason}; ${describeListeners(listeners, port)}`);
+}
+
+function describeTlsError(port: number, cause: unknown): ProbeResult {
+  if (!String(errorCode(cause)).includes('_ALERT_'))
+    return failure(`the response from port ${port} is not TLS, or ends early`);
+  const message = `port ${port} refuses the TLS handshake; check that it has a certificate for this host name`;
+  return { ...failure(message), isHandshakeRefused: true };
 }
 
 function error(message: string): ProbeResult {

@@ -4,6 +4,7 @@ import {
   type HttpRoute,
   haveSameContainers,
   httpRoutes,
+  needsCertificate,
   type RevisionService,
   routeAddresses,
   routeAddressKey,
@@ -208,7 +209,7 @@ function splitWarnings(
 }
 
 function httpsWarnings(view: View, { name, desired }: ServiceChange): string[] {
-  const secure = httpRoutes(desired?.Spec.Labels).filter(({ Tls }) => Tls !== 'off');
+  const secure = httpRoutes(desired?.Spec.Labels).filter(needsCertificate);
   const hosts = routeAddresses(secure)
     .filter((address) => routeHolder(view, address)?.route.Tls === 'off')
     .flatMap(({ Host }) => (desiredCertificate(view, Host)?.served === undefined ? Host : []));

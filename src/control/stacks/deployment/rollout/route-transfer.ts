@@ -11,6 +11,7 @@ import {
   type HttpRoute,
   hasRouteAddress,
   httpRoutes,
+  isPassthrough,
   type RouteAddress,
   routeAddresses,
   routeAddressKey,
@@ -200,7 +201,7 @@ class TransferGoal {
    * for both.
    */
   longerPaths({ Host, Path }: RouteAddress, route: HttpRoute): HttpRoute[] {
-    if (this.#revision === undefined || !route.Hosts.includes(Host)) return [];
+    if (this.#revision === undefined || !route.Hosts.includes(Host) || isPassthrough(route)) return [];
     const prefix = Path === '/' ? Path : `${Path}/`;
     return (this.#addressesOfOthers.get(Host) ?? [])
       .filter((other) => other.Path.startsWith(prefix) && routeHolder(this.#view, other)?.route.Path === route.Path)

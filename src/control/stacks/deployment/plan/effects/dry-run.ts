@@ -1,6 +1,7 @@
 /** Finds the errors and warnings of the writes of a deployment before it starts. */
 
 import { RucheError } from '../../../../../base/index.ts';
+import { checkPassthrough } from '../../../../../model/index.ts';
 import { type Change, checkFeatureLevel } from '../../../../../store/index.ts';
 import { affinityWarnings } from '../../../../placement/groups/index.ts';
 import { StagedView } from '../../../../runtime/staged-view.ts';
@@ -30,6 +31,7 @@ export function dryRunWrites(
   changes: readonly ServiceChange[],
   context: WriteContext,
 ) {
+  checkPassthrough(changes.flatMap(({ desired }) => desired?.Spec ?? []));
   const staged = new StagedView(view);
   const stage = (change: Change) => staged.add({ preconditions: [], changes: [change] });
   for (const { live } of removedFirst(changes))
