@@ -145,13 +145,15 @@ export const controlError = defineErrors({
   },
   'port-used-by-ingress': {
     kind: 'conflict',
-    message: ({ port }: { port: number }) =>
-      `the HTTP ingress uses port ${port}: give the service a route with the labels ruche.http.host and ruche.http.port, or publish another port`,
+    message: ({ port, canUseDomain }: { port: number; canUseDomain: boolean }) =>
+      canUseDomain
+        ? `the HTTP ingress uses port ${port}. To share ports 80 and 443, add this line with your domain to the Compose file: x-ruche: {domain: example.com}`
+        : `the HTTP ingress uses port ${port}: give the service a route with the labels ruche.http.host and ruche.http.port, or publish another port`,
   },
   'ingress-port-published': {
     kind: 'conflict',
     message: ({ port, service }: { port: number; service: string }) =>
-      `the HTTP ingress needs port ${port}, which service ${service} publishes: remove that port from the service, or choose other ports with --http-port and --https-port`,
+      `the HTTP ingress needs port ${port}, which service ${service} publishes: remove that port from the service, deploy its project with "x-ruche: {domain: example.com}", or choose other ports with --http-port and --https-port`,
   },
   'dns-port-conflict': {
     kind: 'conflict',

@@ -552,6 +552,7 @@ export const fileField = struct(
       backup: stringified,
       drill: stringified,
       rehearse: boolean,
+      domain: replaced(oneOrMore(strings)),
     }),
   },
   { advice: (key) => (Object.hasOwn(serviceKeys, key) ? 'it belongs in a service, under "services"' : undefined) },

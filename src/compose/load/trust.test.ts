@@ -92,7 +92,7 @@ const clientKeys: Readonly<Record<string, Attack>> = {
  */
 const otherKeys: Readonly<Record<string, string>> = {
   '': 'version name',
-  'x-ruche': 'backup drill rehearse snapshots standby',
+  'x-ruche': 'backup domain drill rehearse snapshots standby',
   services: `
     annotations attach cap_add cap_drop cgroup cgroup_parent command container_name cpu_count cpu_percent cpu_period
     cpu_quota cpu_rt_period cpu_rt_runtime cpu_shares cpus cpuset device_cgroup_rules dns dns_opt dns_search

@@ -12,6 +12,7 @@ import type { ComposeBuild, ComposeNetwork, ComposeService } from '../load/schem
 import { compact, cut, own, unlessEmpty } from '../records.ts';
 import { withoutBridgeOptions } from './bridge-options.ts';
 import type { Place, Translation } from './context.ts';
+import { describeAddressUses } from './fixed-addresses.ts';
 import { dnsName } from './names.ts';
 import type { StackBuild, StackNetwork } from './stack.ts';
 
@@ -134,7 +135,10 @@ export function translateAttachments(key: string, service: ComposeService, links
   const attachments = Object.entries(service.networks ?? {}).map(([network, settings]) => {
     const at = place.key('networks', network);
     for (const [name, message] of Object.entries(unsupportedAttachmentKeys))
-      if (settings !== null && name in settings) at.key(name).reject('unsupported', message);
+      if (settings !== null && name in settings) {
+        const uses = name === 'ipv4_address' ? describeAddressUses(settings.ipv4_address ?? '', at) : '';
+        at.key(name).reject('unsupported', message + uses);
+      }
     for (const name of ['priority', 'gw_priority'] as const)
       if (settings?.[name] !== undefined) at.key(name).warn('This key has no effect on the networks of a service.');
     const Target = dnsName(own(place.translation.model.networks, network)?.name ?? network);

@@ -1,21 +1,13 @@
 import { compareText } from '../../base/index.ts';
-import {
-  describePortRefusal,
-  exposureOf,
-  formatAddress,
-  IPV6_LABEL,
-  isLoopbackAddress,
-  type PortConfig,
-  parseAddress,
-} from '../../model/index.ts';
+import { describePortRefusal, exposureOf, IPV6_LABEL, isLoopbackAddress, type PortConfig } from '../../model/index.ts';
 import { quote } from '../diagnostics.ts';
 import type { ComposeService } from '../load/schema.ts';
 import { parsePortRange } from '../load/short-forms.ts';
 import { compact } from '../records.ts';
 import type { ContainerOptions } from './container-options.ts';
 import type { Place } from './context.ts';
-
-type ComposePort = NonNullable<ComposeService['ports']>[number];
+import { isServedByDomain } from './domain.ts';
+import { type ComposePort, singleAddress } from './port-address.ts';
 
 interface TranslatedPorts {
   /** They are in the order of `docker stack deploy`. */
@@ -58,7 +50,8 @@ export function translatePorts(service: ComposeService, options: ContainerOption
 
 /** Returns the label for a service that publishes a port on `[::]`, and thus asks for IPv6 clients. */
 export function ipv6Label({ ports = [], network_mode }: ComposeService, list: Place): Record<string, string> {
-  const index = ports.findIndex((port) => port.host_ip?.includes(':') && singleAddress(port) === undefined);
+  const isOnAllIpv6 = (port: ComposePort) => port.host_ip?.includes(':') && singleAddress(port) === undefined;
+  const index = ports.findIndex((port) => isOnAllIpv6(port) && !isServedByDomain(list.translation.model, port));
   if (index === -1 || network_mode === 'host') return {};
   list.key(index).notice('The service sees one private IPv4 address for all IPv6 clients of its published ports.');
   return { [IPV6_LABEL]: 'true' };
@@ -113,6 +106,7 @@ function translateAddresses(written: readonly ComposePort[], options: ContainerO
   const onIpv4 = new Set(written.filter((port) => !isIpv6(port)).map(targetOf));
   const restricted: AddressRange[] = [];
   const placed = written.flatMap((port, index): PlacedPort[] => {
+    if (isServedByDomain(list.translation.model, port)) return [];
     const [address, place] = [singleAddress(port), list.key(index)];
     if (address === undefined) return [{ port, place }];
     if (isIpv6(port)) {
@@ -163,12 +157,6 @@ function mergeRanges(ranges: readonly AddressRange[]): AddressRange[] {
     }
     return merged;
   });
-}
-
-/** Returns `undefined` if the port is published on all addresses. The loader has checked the address. */
-function singleAddress({ host_ip }: ComposePort): string | undefined {
-  const address = host_ip === undefined ? undefined : parseAddress(host_ip);
-  return address === undefined || address.value === 0n ? undefined : formatAddress(address);
 }
 
 function translatePort(port: ComposePort, place: Place): PortConfig[] {

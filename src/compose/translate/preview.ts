@@ -24,6 +24,7 @@ import type { Project } from '../load/project.ts';
 import type { ComposeModel, ComposeNetwork, ComposePayload, ComposeService, ComposeVolume } from '../load/schema.ts';
 import { type KeyPath, locate } from '../load/tree.ts';
 import { compact, mapValues, own } from '../records.ts';
+import { isServedByDomain, withDomainRoutes } from './domain.ts';
 
 type Labels = Readonly<Record<string, string>>;
 
@@ -38,7 +39,8 @@ const SERVICE_LABEL = /^ruche\.(placement\.(with|apart)|http\.([^.]+\.)?forward-
  * @param domain The domain that an administrator has set for the previews of the stack.
  */
 export function asPreview(project: Project, name: string, domain?: string): Project {
-  const converter = new PreviewConverter(project, { parent: project.model.name, name }, domain);
+  const routed = { ...project, model: withDomainRoutes(project.model) };
+  const converter = new PreviewConverter(routed, { parent: project.model.name, name }, domain);
   return { ...project, model: converter.convert(), notes: [...project.notes, ...converter.notes] };
 }
 
@@ -88,7 +90,7 @@ class PreviewConverter {
 
   #service(service: ComposeService, key: string): ComposeService {
     const { deploy, labels, ports } = service;
-    if (ports !== undefined)
+    if (ports?.some((port) => !isServedByDomain(this.#project.model, port)))
       this.#note(['services', key, 'ports'], `A preview publishes no ports. Use a route or "${COMMAND.portForward}".`);
     if (service.pre_stop !== undefined)
       this.#note(['services', key, 'pre_stop'], 'A preview stops without these commands, so that it delays no drain.');

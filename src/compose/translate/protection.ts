@@ -6,14 +6,14 @@ import { failureOf, type Translation } from './context.ts';
 export function translateProtection({ model, root }: Translation): StackProtection | undefined {
   const written = model['x-ruche'];
   if (written === undefined) return undefined;
-  const { rehearse: _ofRelease, ...ofData } = written;
+  const { rehearse, domain, ...ofData } = written;
   // Any other key of `x-ruche`, even `off`, is a statement about the stack's data.
-  if (written.rehearse !== undefined && Object.keys(ofData).length === 0) return undefined;
+  if ((rehearse ?? domain) !== undefined && Object.keys(ofData).length === 0) return undefined;
   for (const [key, value] of Object.entries(ofData)) {
     const label = key === 'drill' ? 'ruche.backup.drill' : protectionLabels[key as ProtectionKey];
     const place = root.key('x-ruche', key);
     if (label === undefined)
-      place.reject('invalid', 'unknown key; the keys here are standby, snapshots, backup, drill, rehearse');
+      place.reject('invalid', 'unknown key; the keys here are standby, snapshots, backup, drill, rehearse, domain');
     else {
       const failure = failureOf(() => checkLabels({ [label]: value }, 'service'));
       if (failure !== undefined) place.reject('invalid', failure.replace(`label ${label}`, 'this'));

@@ -6,6 +6,8 @@ import { dependencyOrder } from '../load/consistency.ts';
 import type { Project } from '../load/project.ts';
 import { own } from '../records.ts';
 import { type PathOptions, type Place, Translation } from './context.ts';
+import { reportDomain, withDomainRoutes } from './domain.ts';
+import { checkNameServers } from './fixed-addresses.ts';
 import { checkHostNames } from './host-names.ts';
 import { isLocalVolume } from './mounts.ts';
 import { serviceNameOf } from './names.ts';
@@ -31,8 +33,10 @@ export function translateProject(
   existingVolumes: ReadonlySet<string> = new Set(),
   paths: PathOptions = {},
 ): Stack {
-  const { model, source } = project;
-  const translation = new Translation(project, files, paths);
+  const { source } = project;
+  const model = withDomainRoutes(project.model);
+  const translation = new Translation({ ...project, model }, files, paths);
+  reportDomain(translation);
   const list = translation.root.key('services');
   const awaited = Object.values(model.services)
     .flatMap((service) => Object.entries(service.depends_on ?? {}))
@@ -62,6 +66,7 @@ export function translateProject(
   if (services.length === 0) list.reject('invalid', 'no service is enabled; add --profile');
   checkConflicts(services, list);
   checkHostNames(services, list);
+  checkNameServers(translation);
   const networks = translateNetworks(translation);
   const protection = translateProtection(translation);
   if (translation.problems.length > 0) throw problemError(translation.problems.toSorted(byLocation));

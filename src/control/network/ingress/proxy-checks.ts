@@ -15,6 +15,9 @@ import type { Precondition, View } from '../../../store/index.ts';
 import { controlError } from '../../errors.ts';
 import { unchanged } from '../../runtime/writes.ts';
 
+/** The ports that the key `domain` of `x-ruche` takes over. */
+const DOMAIN_PORTS = [80, 443];
+
 function proxyPorts(spec: SwarmSpec | undefined): readonly number[] {
   const settings = proxySettings(spec);
   return settings === undefined ? [] : [settings.HttpPort, settings.HttpsPort];
@@ -34,12 +37,13 @@ function publishesDnsPort({ EndpointSpec }: ServiceSpec): boolean {
 }
 
 /** Returns an error if a service would publish a port on which the proxy listens. */
-export function findProxyPortConflict(view: View, spec: ServiceSpec): RucheError | undefined {
+export function findProxyPortConflict(view: View, spec: ServiceSpec, isDeployment = false): RucheError | undefined {
   if (publishesDnsPort(spec) && hasZone(view.cluster()?.Spec))
     return controlError('dns-port-conflict', { service: spec.Name ?? '' });
   const reserved = proxyPorts(view.cluster()?.Spec);
   const port = publishedTcpPorts(spec).find((published) => reserved.includes(published));
-  return port === undefined ? undefined : controlError('port-used-by-ingress', { port });
+  if (port === undefined) return undefined;
+  return controlError('port-used-by-ingress', { port, canUseDomain: isDeployment && DOMAIN_PORTS.includes(port) });
 }
 
 /**

@@ -25,6 +25,7 @@ import { cooldownWrites, serviceAddressWarnings } from '../../network/allocator/
 import {
   certificateWarnings,
   checkAcmeWildcards,
+  checkPassthroughOfHosts,
   disabledIngressWarnings,
   displacementWarnings,
   findHostConflict,
@@ -284,9 +285,11 @@ function resolveSpec(
   for (const [table, references] of referencesOf(spec))
     checkReferencesExist(table, references, ({ id, name }) => view.get(table, id)?.Spec.Name === name);
   checkPorts(view, spec, serviceId);
+  const isDeployment = routeOwners !== undefined;
   const ingressConflict =
-    findProxyPortConflict(view, spec) ?? findHostConflict(view, spec, serviceId, routeOwners !== undefined);
+    findProxyPortConflict(view, spec, isDeployment) ?? findHostConflict(view, spec, serviceId, isDeployment);
   if (ingressConflict !== undefined) throw ingressConflict;
+  if (!isDeployment) checkPassthroughOfHosts(view, spec, serviceId);
   checkAcmeWildcards(view, spec);
   const field = findUnsupportedField(spec);
   if (field !== undefined) throw baseError('not-implemented', { what: field });
