@@ -16,6 +16,8 @@ const READ_BYTES = 256 * 1024;
 /** The intervals at which an old worker is asked whether it still has clients. */
 const OLD_WORKER_BACKOFF = { initialMs: 1_000, maxMs: 10_000 };
 
+const UNKNOWN_WORKER = "Can't find the target PID";
+
 /** Clients control only earlier fields, and no line is long enough to be cut, so they cannot forge this end of a line. */
 const LINE_END =
   / status=(-?\d+) bytes=\d+ duration_ms=(\d+) route=(\S+) task=(\S+) termination=\S+ response_ms=(-?\d+)$/;
@@ -155,7 +157,9 @@ export class AccessLogReader {
       const [info] = await Promise.allSettled([haproxy.commandOldWorker(Number(pid), 'show info')]);
       // The last lines arrive meanwhile.
       await sleep(clock, backoff.next(), closed.signal);
-      if (info.status === 'fulfilled' && infoField(info.value, 'CurrConns') === '0') socket.destroy();
+      if (info.status === 'rejected') continue;
+      // A master does not know the workers of one that it has replaced.
+      if (infoField(info.value, 'CurrConns') === '0' || info.value.startsWith(UNKNOWN_WORKER)) socket.destroy();
     }
   }
 }

@@ -12,7 +12,7 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, onTestFin
 import { certificateIssuer } from '../../../src/ingress/acme/issuer.ts';
 import { IngressProxy } from '../../../src/ingress/index.ts';
 import { parseProcesses, sendCommand } from '../../../src/ingress/runtime-api.ts';
-import { systemClock } from '../../../src/os/index.ts';
+import { isAlive, systemClock } from '../../../src/os/index.ts';
 import { createApp } from '../../support/ingress/app.ts';
 import { send, startLoad, statusOf, type Target } from '../../support/ingress/client.ts';
 import { INSTALL_TIMEOUT_MS, installHaproxy3, requiresMmdebstrap } from '../../support/ingress/debian-haproxy.ts';
@@ -141,6 +141,7 @@ function testPassthrough(): void {
     await apply();
     await expect.poll(() => statusOf(secure('web.test'))).toBe(200);
     expect(await canUseRawSockets()).toBe(false);
+    const previous = JSON.parse(await readFile(join(parent, 'proxy/master.json'), 'utf8'));
     const load = startLoad([secure('web.test')], 0);
     await addOwnProxy();
     await apply();
@@ -149,6 +150,7 @@ function testPassthrough(): void {
     records.putService('own', { host: 'own.test', port: 1, tls: 'off' }, 'own');
     await apply();
     expect((await load.stop()).failures).toEqual([]);
+    await expect.poll(() => isAlive(previous)).toBe(false);
   });
 
   test('holds a connection during a planned change, also across a reload', async () => {
