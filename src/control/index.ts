@@ -416,6 +416,7 @@ export {
   hasItsPayloads,
   hasStartRequirements,
   hasWorkingEntryPoint,
+  type IgnoredHostPath,
   type ImagePaths,
   type InheritedInput,
   inputAuthors,

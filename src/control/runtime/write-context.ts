@@ -90,8 +90,10 @@ export interface Finding {
   readonly accept?: string;
 }
 
+export type Note = Finding & { readonly severity: 'note' };
+
 /** A note that clients emphasize, because the request may not do what the user expects. */
-export type Warning = Finding & { readonly severity: 'note'; readonly isWarning: true };
+export type Warning = Note & { readonly isWarning: true };
 
 export type WarningMessages = Partial<Record<Finding['code'], readonly Explanation[]>>;
 

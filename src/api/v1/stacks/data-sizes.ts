@@ -1,6 +1,6 @@
 /** Measures the data that a deployment may bring together on one node, so that the largest part stays in place. */
 import { messageOf, withTimeout } from '../../../base/index.ts';
-import { type Finding, warningsAbout } from '../../../control/index.ts';
+import { type Warning, warningsAbout } from '../../../control/index.ts';
 import { isHostPath, OFF, type StackProtection } from '../../../model/index.ts';
 import { consistentView } from '../../manager/manager-access.ts';
 import type { ApiPorts } from '../../ports.ts';
@@ -11,7 +11,7 @@ const TIMEOUT_MS = 60_000;
 export interface MeasuredData {
   /** In bytes, by the ID of the volume record. It is undefined if the sizes do not matter, or if a node has not reported them. */
   readonly sizes: ReadonlyMap<string, number> | undefined;
-  readonly findings: readonly Finding[];
+  readonly findings: readonly Warning[];
 }
 
 export async function measureScatteredData(

@@ -1,11 +1,11 @@
-import { formatList, withTimeout } from '../../../base/index.ts';
+import { withTimeout } from '../../../base/index.ts';
 import {
   type AcceptedRequest,
   type AnonymousData,
-  type Finding,
-  finding,
+  type IgnoredHostPath,
   type VolumeInputs,
   volumeQueries,
+  type Warning,
   warningsAbout,
 } from '../../../control/index.ts';
 import { cleanPath, isHostPath, nameOf, type StackRequest } from '../../../model/index.ts';
@@ -22,7 +22,7 @@ const NODE_TIMEOUT_MS = 30_000;
 /** What a deployment has found out about its data from the images and the nodes. */
 export interface GatheredVolumes {
   readonly volumes: VolumeInputs;
-  readonly findings: readonly Finding[];
+  readonly findings: readonly Warning[];
   /** Gives the anonymous volumes of the current tasks their names. Call it once the deployment is authorized. */
   readonly adopt: () => Promise<void>;
 }
@@ -60,31 +60,25 @@ export async function gatherVolumes(
   };
 }
 
-/**
- * Finds the files that nodes have at the absolute paths which the client has turned into new volumes. The user may have put the data
- * there, and the service would start without it.
- *
- * @returns A warning for each such path, and also a refusal if the client has no files of its own there.
- */
+/** Finds the nodes that have files at the absolute paths which the client has turned into new volumes. */
 export async function findIgnoredHostData(
   ports: ApiPorts,
   stack: string,
   { NewAbsolutePaths = [] }: StackRequest,
   { signal, identity }: Exchange,
-): Promise<Finding[]> {
+): Promise<IgnoredHostPath[]> {
   const permitted = NewAbsolutePaths.filter(
     ({ Path = '' }) => isHostPath(Path) && Path === cleanPath(Path) && mayProbe(identity?.permissions, stack, Path),
   );
   if (permitted.length === 0) return [];
   const view = await consistentView(ports.swarm, signal);
   const { volumes } = await findVolumes(ports, view, new Set(permitted.map(({ Path = '' }) => Path)), signal);
-  return permitted.flatMap(({ Path, HasFiles }) => {
+  return permitted.flatMap(({ Path = '', HasFiles }) => {
     const nodes = volumes.flatMap(
       ({ Name, IsEmpty, NodeID }) => (Name === Path && !IsEmpty && view.get('node', NodeID)) || [],
     );
     if (nodes.length === 0) return [];
-    const hostnames = formatList(nodes.map((node) => nameOf('node', node)).sort());
-    const message = `${Path} is inside the project, so it becomes a new volume that does not use the files at that path on ${hostnames}; to use them, add the mount option "rprivate", and otherwise write a relative path`;
-    return finding(HasFiles ? 'question' : 'refusal', 'data-at-risk', stack, message);
+    const hostnames = nodes.map((node) => nameOf('node', node)).sort();
+    return { path: Path, hostnames, hasFiles: HasFiles === true };
   });
 }

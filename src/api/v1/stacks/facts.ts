@@ -62,14 +62,14 @@ export async function gatherForRequest(
   const { stack } = request.accepted;
   const fingerprint = exchange.queryParams.get('plan');
   const { request: accepted, warnings } = await resolveTags(ports, request.accepted, fingerprint, exchange.signal);
-  const [data, hosts, ignored, measured] = await Promise.all([
+  const [data, hosts, ignoredPaths, measured] = await Promise.all([
     gatherVolumes(ports, accepted, exchange),
     readHostsForColocation(ports, accepted, exchange),
     findIgnoredHostData(ports, stack, request.sent, exchange),
     measureScatteredData(ports, stack, request.sent.Protection ?? {}, exchange.signal),
   ]);
-  const findings = [...warningsAbout(stack, { image: warnings }), ...data.findings, ...ignored, ...measured.findings];
-  const inputs = { volumes: { ...data.volumes, sizes: measured.sizes }, localNode, hosts, findings };
+  const findings = [...warningsAbout(stack, { image: warnings }), ...data.findings, ...measured.findings];
+  const inputs = { volumes: { ...data.volumes, ignoredPaths, sizes: measured.sizes }, localNode, hosts, findings };
   return { request: { ...request, accepted }, inputs, adoptVolumes: data.adopt };
 }
 

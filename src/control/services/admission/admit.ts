@@ -3,8 +3,9 @@ import { describeOmission } from '../../../contract/index.ts';
 import { advise, checkDataLabels, type ServiceSpec } from '../../../model/index.ts';
 import { controlError } from '../../errors.ts';
 import { type Finding, finding, type Warning, warning } from '../../runtime/write-context.ts';
+import type { Origin } from './origin.ts';
 import type { ProposedWrite, Violation } from './rule.ts';
-import { RULES } from './rules.ts';
+import { REVISION_RULES, type RevisionRuleName, SERVICE_RULES } from './rules.ts';
 
 declare const admitted: unique symbol;
 
@@ -35,7 +36,7 @@ export function admit(write: ProposedWrite): Admitted {
 }
 
 /** Applies the rules to a write, and returns their findings instead of throwing. A plan collects those of all its services. */
-export function review(write: ProposedWrite, rules = RULES): Review {
+export function review(write: ProposedWrite, rules = SERVICE_RULES): Review {
   const warnings: Warning[] = [];
   const obstacles: Finding[] = [];
   let { spec } = write;
@@ -53,6 +54,20 @@ export function review(write: ProposedWrite, rules = RULES): Review {
   }
   if (spec !== write.spec) checkDataLabels(spec);
   return { spec, warnings, obstacles };
+}
+
+/** The check of each rule about a whole revision. A new rule does not compile without one. */
+export type RevisionChecks<Write> = Readonly<Record<RevisionRuleName, (write: Write) => readonly Finding[]>>;
+
+/** Applies the rules about a whole revision, and returns their findings without the omissions that the user has accepted. */
+export function reviewRevision<Write extends { readonly origin: Origin; readonly accepted: readonly string[] }>(
+  write: Write,
+  checks: RevisionChecks<Write>,
+  rules = REVISION_RULES,
+): Finding[] {
+  const applied = rules.filter(({ on }) => on[write.origin] === 'apply');
+  const findings = applied.flatMap(({ name }) => checks[name](write));
+  return findings.filter(({ accept }) => accept === undefined || !write.accepted.includes(accept));
 }
 
 function describeKept({ spec, plan }: ProposedWrite, violation: Violation, accept: string | undefined): Warning[] {

@@ -13,7 +13,9 @@ export type PlannedOrigin =
   /** The return of a stack that has no services, as from the trash. */
   | 'restore'
   /** A stage of a clone, which the leader submits. */
-  | 'clone';
+  | 'clone'
+  /** `ruche stack rm`, or the end of a preview or a clone. */
+  | 'removal';
 
 /** Where the write of a service comes from. Every rule has an answer for each origin. */
 export type Origin =

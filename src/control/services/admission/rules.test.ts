@@ -10,10 +10,10 @@ import { referenceTo, replacePayload } from '../rotated/index.ts';
 import { review } from './admit.ts';
 import type { Origin } from './origin.ts';
 import { type PlanContext, type ProposedWrite, withLabels } from './rule.ts';
-import { RULES } from './rules.ts';
+import { SERVICE_RULES } from './rules.ts';
 
 const ROUTE = { 'ruche.http.host': 'shop.test', 'ruche.http.port': '80', 'ruche.http.tls': 'off' };
-const PLANNED: readonly Origin[] = ['deploy', 'preview', 'rollback', 'restore', 'clone'];
+const PLANNED: readonly Origin[] = ['deploy', 'preview', 'rollback', 'restore', 'clone', 'removal'];
 
 /** A stack that has everything which a write can give up. Its secret `key` was deployed twice, and `token` was rotated. */
 function runningStack(): ComposeWorld {
@@ -152,7 +152,7 @@ function writeOf(
   return { view: view(), origin, live, spec, ...(PLANNED.includes(origin) && { plan: context }) };
 }
 
-describe.each(RULES)('the rule $name', (rule) => {
+describe.each(SERVICE_RULES)('the rule $name', (rule) => {
   const sample = SAMPLES[rule.name] ?? expect.unreachable('every rule needs a sample');
 
   test.each(Object.entries(rule.on) as Array<[Origin, unknown]>)('has its answer for %s', (origin, answer) => {
@@ -183,7 +183,7 @@ describe.each(RULES)('the rule $name', (rule) => {
 
 test('no rule objects to a write that changes nothing', () => {
   for (const key of ['db', 'files', 'idle', 'web'])
-    for (const origin of Object.keys(RULES[0]?.on ?? {}) as Origin[]) {
+    for (const origin of Object.keys(SERVICE_RULES[0]?.on ?? {}) as Origin[]) {
       const write = writeOf({ key, change: (spec) => spec }, origin);
       expect(review(write), `${key} ${origin}`).toEqual({ spec: write.spec, warnings: [], obstacles: [] });
     }

@@ -23,16 +23,29 @@ import { droppedValues } from './variables.ts';
 type Answer = 'keep' | 'ask' | 'refuse' | Exemption;
 type Answers = Readonly<Record<Origin, Answer>>;
 
-interface Rule {
+export interface ServiceRule {
   readonly name: string;
   readonly check: Check;
   readonly on: Answers;
 }
 
+/** The findings of a rule about a whole revision have their own severities. */
+type RevisionAnswers = Readonly<Record<Origin, 'apply' | Exemption>>;
+
+/** The check of such a rule needs a plan, which this area cannot import. The planner supplies it under the rule's name. */
+export interface RevisionRule<Name extends string = RevisionRuleName> {
+  readonly name: Name;
+  readonly check: 'revision';
+  readonly on: RevisionAnswers;
+}
+
+const noServices = exempt('a removal leaves no service');
+
 /** The origins whose spec no user has written. */
 const derived = {
   restore: exempt('the stack has no services, and gets back what it had'),
   clone: exempt('a clone is a sealed copy, which has no earlier state'),
+  removal: noServices,
   run: exempt('a one-off task is a new service without routes, ports and protection'),
   restart: exempt('only the counter of forced updates changes'),
   rotation: exempt('only the version of a secret or config changes'),
@@ -74,8 +87,47 @@ function withoutPlan(answer: Answer): Answers {
 
 const readsNoImage = exempt('only a deployment reads images');
 
-/** The order matters, because each rule sees what the earlier ones have kept. */
-export const RULES: readonly Rule[] = [
+const noRevision = exempt("the write makes no revision, so the rules of one service and the node's checks cover it");
+const passedEarlier = exempt('the files passed this rule when they were deployed, and it must not block a way back');
+const newRevision = exempt('a deployment returns to no earlier revision');
+const sealedCopy = exempt('a clone copies services that have passed this rule');
+
+const everyRevision: RevisionAnswers = {
+  deploy: 'apply',
+  preview: 'apply',
+  rollback: 'apply',
+  restore: 'apply',
+  clone: 'apply',
+  removal: 'apply',
+  docker: noRevision,
+  'docker-rollback': noRevision,
+  swarm: noRevision,
+  'swarm-rollback': noRevision,
+  run: derived.run,
+  restart: derived.restart,
+  rotation: derived.rotation,
+  watch: derived.watch,
+  rollout: derived.rollout,
+};
+
+const newFiles: RevisionAnswers = {
+  ...everyRevision,
+  rollback: passedEarlier,
+  restore: passedEarlier,
+  clone: sealedCopy,
+  removal: noServices,
+};
+
+const earlierRevisions: RevisionAnswers = {
+  ...everyRevision,
+  deploy: newRevision,
+  preview: newRevision,
+  clone: sealedCopy,
+  removal: noServices,
+};
+
+/** The order matters, because each rule sees what the earlier ones have kept. The rules of a whole revision therefore come last. */
+export const RULES = [
   {
     name: 'data-upgrade',
     check: changeDuringUpgrade,
@@ -119,4 +171,37 @@ export const RULES: readonly Rule[] = [
   { name: 'rotations', check: undoneRotations, on: withoutPlan('keep') },
   { name: 'newest-secrets', check: returningSecrets, on: { ...possession, deploy: 'ask', preview: disposable } },
   { name: 'supplied-values', check: droppedValues, on: { ...withoutPlan('refuse'), swarm: asInSwarm } },
-];
+
+  { name: 'anonymous-volumes', check: 'revision', on: newFiles },
+  { name: 'scratch-databases', check: 'revision', on: newFiles },
+  { name: 'added-writers', check: 'revision', on: newFiles },
+  { name: 'impossible-dumps', check: 'revision', on: newFiles },
+  { name: 'partial-handovers', check: 'revision', on: newFiles },
+  { name: 'existing-volumes', check: 'revision', on: newFiles },
+  { name: 'data-moves', check: 'revision', on: newFiles },
+  { name: 'ignored-host-files', check: 'revision', on: newFiles },
+  { name: 'database-files', check: 'revision', on: everyRevision },
+  { name: 'hostnames', check: 'revision', on: newFiles },
+  { name: 'copied-passwords', check: 'revision', on: newFiles },
+  { name: 'hidden-files', check: 'revision', on: newFiles },
+  { name: 'connections', check: 'revision', on: newFiles },
+  { name: 'volume-options', check: 'revision', on: newFiles },
+  { name: 'engine-names', check: 'revision', on: newFiles },
+  { name: 'ipv6-clients', check: 'revision', on: newFiles },
+  { name: 'unprotected-data', check: 'revision', on: newFiles },
+  { name: 'inherited-dumps', check: 'revision', on: newFiles },
+  { name: 'unusable-data', check: 'revision', on: everyRevision },
+  { name: 'second-writers', check: 'revision', on: everyRevision },
+  { name: 'unused-data', check: 'revision', on: everyRevision },
+  { name: 'empty-variables', check: 'revision', on: newFiles },
+  { name: 'missing-images', check: 'revision', on: earlierRevisions },
+  { name: 'converted-data', check: 'revision', on: earlierRevisions },
+  { name: 'repeated-runs', check: 'revision', on: earlierRevisions },
+  { name: 'writable-copies', check: 'revision', on: earlierRevisions },
+  { name: 'regrouping', check: 'revision', on: everyRevision },
+] as const satisfies ReadonlyArray<ServiceRule | RevisionRule<string>>;
+
+export type RevisionRuleName = Extract<(typeof RULES)[number], { check: 'revision' }>['name'];
+
+export const SERVICE_RULES: readonly ServiceRule[] = RULES.filter((rule) => rule.check !== 'revision');
+export const REVISION_RULES: readonly RevisionRule[] = RULES.filter((rule) => rule.check === 'revision');

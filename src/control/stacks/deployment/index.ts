@@ -91,6 +91,7 @@ export {
 export { databaseLabels } from './plan/volumes/databases.ts';
 export type { FoundVolume, VolumeInventory } from './plan/volumes/existing-volumes.ts';
 export { seededMounts } from './plan/volumes/hidden-files.ts';
+export type { IgnoredHostPath } from './plan/volumes/ignored-host-files.ts';
 export type { AnonymousData, ImagePaths } from './plan/volumes/implicit-volumes.ts';
 export { calleesInStack } from './revisions/callees.ts';
 export { asRevisionService, compareStack, matchesRevision, type ServiceChange } from './revisions/compare.ts';

@@ -12,7 +12,7 @@ import type {
   VolumeStep,
 } from '../../../../model/index.ts';
 import type { View } from '../../../../store/index.ts';
-import type { Finding, WriteContext } from '../../../runtime/write-context.ts';
+import type { Note, WriteContext } from '../../../runtime/write-context.ts';
 import type { Examinations } from '../comparison/examine.ts';
 import type { HostState } from './placement/start-requirements.ts';
 import type { ProposedRevision, RevisionContext } from './proposed-revision.ts';
@@ -20,6 +20,7 @@ import type { AcceptedRequest } from './request/accept-request.ts';
 import type { ReplacedPassword } from './rollback/new-passwords.ts';
 import type { DatabaseInputs } from './volumes/database-files.ts';
 import { type VolumeInventory, volumesToLookUp } from './volumes/existing-volumes.ts';
+import type { IgnoredHostPath } from './volumes/ignored-host-files.ts';
 import { type AnonymousData, type ImagePaths, nameImplicitVolumes } from './volumes/implicit-volumes.ts';
 
 export interface DeployRequest {
@@ -96,6 +97,7 @@ export interface VolumeInputs {
   /** The anonymous volumes that exist. The caller must have their nodes name them before it commits the plan. */
   readonly anonymous: readonly AnonymousData[];
   readonly inventory: VolumeInventory;
+  readonly ignoredPaths?: readonly IgnoredHostPath[];
   /** The bytes in the stack's volumes by record ID. They are measured only if the deployment may bring its data together. */
   readonly sizes?: ReadonlyMap<string, number> | undefined;
 }
@@ -127,7 +129,7 @@ export interface PlanInputs extends WriteContext {
   /** The passwords of this release that the databases already have. Its rollback keeps them. */
   readonly passwords?: readonly ReplacedPassword[] | undefined;
   /** What the caller has noticed while it gathered the inputs, such as a tag that it could not resolve. */
-  readonly findings?: readonly Finding[];
+  readonly findings?: readonly Note[];
 }
 
 /**

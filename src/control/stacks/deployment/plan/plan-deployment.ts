@@ -4,7 +4,6 @@ import type { View } from '../../../../store/index.ts';
 import type { Finding } from '../../../runtime/write-context.ts';
 import { contentOf, requireRecord, requireStack } from '../revisions/lookup.ts';
 import { dataRollbackTarget } from '../rollout/release-snapshots.ts';
-import { admitServices } from './admission/admit-services.ts';
 import type { DeployRequest, PlanInputs, PlanRequest } from './inputs.ts';
 import { withCurrentNodes } from './placement/colocation.ts';
 import { proposeCloneStage } from './propose-clone.ts';
@@ -12,6 +11,7 @@ import { emptyRevision, type ProposedRevision, requestedRevision, withFindings }
 import { proposeRollback } from './rollback/propose-rollback.ts';
 import { rollbackTarget } from './rollback/rollback-target.ts';
 import { PLAN_STEPS, type PlanStep } from './steps.ts';
+import { admitServices } from './submission/admit-services.ts';
 import { notesOfChecks, repeatedNotes } from './submission/findings.ts';
 import { decideSubmission, type Submission } from './submission/submit.ts';
 import { formerNameWarnings } from './volumes/former-name.ts';

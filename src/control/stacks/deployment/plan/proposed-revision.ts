@@ -13,7 +13,8 @@ import type {
   TakenSnapshot,
 } from '../../../../model/index.ts';
 import type { Transaction, View } from '../../../../store/index.ts';
-import type { Finding, WriteContext } from '../../../runtime/write-context.ts';
+import type { Finding, Note, WriteContext } from '../../../runtime/write-context.ts';
+import type { RevisionRuleName } from '../../../services/admission/index.ts';
 
 /** A revision that has been resolved against the store, but neither authorized nor stored. */
 export interface ProposedRevision {
@@ -33,11 +34,13 @@ export interface ProposedRevision {
   readonly preparations: readonly Transaction[];
   /** The store as it will be after the preparations. */
   readonly view: View;
-  /**
-   * The notes, questions and refusals of the plan so far. A refusal can reveal what data the nodes have, so
-   * it is thrown only after the revision has been authorized.
-   */
+  /** The notes of the planning steps. Admission adds the findings of its rules for each service. */
   readonly findings: readonly Finding[];
+  /**
+   * The questions and refusals that the steps have come across, by rule. Admission decides whether they apply. A refusal can
+   * reveal what data the nodes have, so it is thrown only after the revision has been authorized.
+   */
+  readonly violations: Readonly<Partial<Record<RevisionRuleName, readonly Finding[]>>>;
   readonly source?: RevisionSource | undefined;
   /** The files and variables that come from the cluster, and not from the user. Their authors must be authorized too. */
   readonly inherited?: readonly InheritedInput[];
@@ -85,7 +88,7 @@ export interface RevisionContext extends WriteContext {
 /** Returns a revision without any object. Deploying it removes the stack. */
 export function emptyRevision(view: View, stack: string, origin: ProposedRevision['origin']): ProposedRevision {
   const content = { Services: [], Networks: [], Payloads: [] };
-  return { stack, origin, content, preparations: [], view, findings: [] };
+  return { stack, origin, content, preparations: [], view, findings: [], violations: {} };
 }
 
 /** Returns the start of a deployment's plan. Its specs still refer to other objects by name. */
@@ -94,6 +97,17 @@ export function requestedRevision(view: View, stack: string, Services: readonly 
   return { ...empty, content: { ...empty.content, Services } };
 }
 
-export function withFindings(proposed: ProposedRevision, findings: readonly Finding[]): ProposedRevision {
+export function withFindings(proposed: ProposedRevision, findings: readonly Note[]): ProposedRevision {
   return { ...proposed, findings: [...proposed.findings, ...findings] };
+}
+
+/** Records the findings of a step. Its notes go to the plan, and its questions and refusals go to a rule of admission. */
+export function withViolations(
+  proposed: ProposedRevision,
+  rule: RevisionRuleName,
+  findings: readonly Finding[],
+): ProposedRevision {
+  const notes = findings.filter((each): each is Note => each.severity === 'note');
+  const others = findings.filter(({ severity }) => severity !== 'note');
+  return { ...withFindings(proposed, notes), violations: { ...proposed.violations, [rule]: others } };
 }

@@ -7,7 +7,7 @@ import { withAuthors } from './checkout/input-authors.ts';
 import { withUpdatedDotenv } from './checkout/kept-variables.ts';
 import type { DeployRequest, PlanInputs } from './inputs.ts';
 import { withColocation } from './placement/colocation.ts';
-import { type ProposedRevision, withFindings } from './proposed-revision.ts';
+import { type ProposedRevision, withViolations } from './proposed-revision.ts';
 import { resolveNames } from './request/resolve-names.ts';
 import { withComposeStartup } from './specs/compose-startup.ts';
 import { withDefaultOverlap, withDefaultStrategy, withWrittenOrders } from './specs/update-order.ts';
@@ -47,7 +47,7 @@ export const PLAN_STEPS: readonly PlanStep[] = [
     name: 'apply-protection',
     run: (proposed, { sent, accepted }) => withProtectionLabels(proposed, sent.Protection, accepted),
   },
-  { name: 'schedule-dumps', run: (proposed, _request, { volumes }) => withDumpSchedules(proposed, volumes?.images) },
+  { name: 'schedule-dumps', run: withDumpSchedules },
   { name: 'resolve-names', run: resolveObjects },
   { name: 'adopt-existing-volumes', run: adoptExistingVolumes },
   {
@@ -72,7 +72,7 @@ function nameAnonymousVolumes(proposed: ProposedRevision, { accepted }: DeployRe
   if (volumes === undefined) return proposed;
   const { view, content } = proposed;
   const { services, findings } = nameImplicitVolumes(view, accepted, volumes.images);
-  return withFindings({ ...proposed, content: { ...content, Services: services } }, findings);
+  return withViolations({ ...proposed, content: { ...content, Services: services } }, 'anonymous-volumes', findings);
 }
 
 function findDatabases(proposed: ProposedRevision, _request: DeployRequest, { volumes }: PlanInputs) {

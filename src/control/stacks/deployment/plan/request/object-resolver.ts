@@ -66,6 +66,7 @@ export class Resolver {
       preparations: this.#preparations,
       view: this.#view,
       findings: warningsAbout(this.#stack, { setting: this.#warnings }),
+      violations: {},
     };
   }
 

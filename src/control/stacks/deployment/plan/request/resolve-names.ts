@@ -19,7 +19,7 @@ import { about } from '../../revisions/errors.ts';
 import { liveContent, mergeObjects, reusableCredentials } from '../../revisions/live-content.ts';
 import { baseRevision, nameOfSpec, servicesOfStack } from '../../revisions/lookup.ts';
 import { describePartialHandover } from '../../revisions/volume-handover.ts';
-import type { ProposedRevision, RevisionContext } from '../proposed-revision.ts';
+import { type ProposedRevision, type RevisionContext, withViolations } from '../proposed-revision.ts';
 import { type AcceptedRequest, keepsService } from './accept-request.ts';
 import { addsSocketUser, withLiveDerivedLabels } from './derived-labels.ts';
 import { Resolver } from './object-resolver.ts';
@@ -60,7 +60,8 @@ export function resolveNames(
   const earlier = baseRevision(view, stack)?.content.Checkout;
   const checkout = request.checkout ?? (earlier && withoutProject(earlier));
   const prepared = resolver.proposed('deploy', Services, checkout);
-  const proposed = { ...prepared, findings: [...requested.findings, ...prepared.findings], source: request.source };
+  const findings = [...requested.findings, ...prepared.findings];
+  const proposed = { ...prepared, findings, violations: requested.violations, source: request.source };
   const keepsOthers = request.isPartial || [...liveServices.keys()].some((name) => keepsService(request, name));
   return keepsOthers ? withOtherServices(proposed, request) : proposed;
 }
@@ -86,8 +87,7 @@ function withOtherServices(proposed: ProposedRevision, request: AcceptedRequest)
     return dropped.flatMap(({ Spec }) => describePartialHandover(change, Spec) ?? []);
   });
   return {
-    ...proposed,
-    findings: [...proposed.findings, ...findingsAbout('refusal', stack, { 'data-at-risk': handovers })],
+    ...withViolations(proposed, 'partial-handovers', findingsAbout('refusal', stack, { 'data-at-risk': handovers })),
     kept: new Set(kept.map(({ Spec }) => nameOfSpec(Spec))),
     content: {
       ...content,

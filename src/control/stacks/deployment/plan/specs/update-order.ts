@@ -14,7 +14,7 @@ import {
   STRATEGY_LABEL,
   serviceModeKind,
 } from '../../../../../model/index.ts';
-import { type Finding, finding } from '../../../../runtime/write-context.ts';
+import { finding, type Note } from '../../../../runtime/write-context.ts';
 import { matches } from '../../revisions/compare.ts';
 import { nameOfSpec, servicesOfStack } from '../../revisions/lookup.ts';
 import type { DeployRequest } from '../inputs.ts';
@@ -29,7 +29,7 @@ export function withWrittenOrders(proposed: ProposedRevision, { sent, accepted }
   const liveServices = servicesOfStack(view, stack);
   const requests = new Map(sent.Services?.map((service) => [nameOfSpec(service.Spec ?? {}), service]));
   const requestedSpecs = new Map(accepted.services.map(({ Spec }) => [nameOfSpec(Spec), Spec]));
-  const findings: Finding[] = [];
+  const findings: Note[] = [];
   const Services = content.Services.map((service) => {
     const name = nameOfSpec(service.Spec);
     const requested = requestedSpecs.get(name);
@@ -97,7 +97,7 @@ function withOverlap(spec: ServiceSpec, written: readonly RolloutBlock[], live: 
   return needsLabel ? { ...result, Labels: { ...spec.Labels, [OVERLAP_LABEL]: 'always' } } : result;
 }
 
-function overrideNote(name: string): Finding {
+function overrideNote(name: string): Note {
   const message = `${name}: the old task stops first although the order is start-first, because the service has data or a standby; that order needs version 0.7 on the client`;
   return finding('note', 'setting', name, message);
 }

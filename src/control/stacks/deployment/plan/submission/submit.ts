@@ -23,6 +23,7 @@ import {
   withNamedSubject,
 } from '../../../../runtime/write-context.ts';
 import { unchanged } from '../../../../runtime/writes.ts';
+import { reviewRevision } from '../../../../services/admission/index.ts';
 import { compareStack, type ServiceChange } from '../../revisions/compare.ts';
 import { withLatestRecord } from '../../revisions/lookup.ts';
 import { servicesWithUntrackedData } from '../../revisions/untracked-data.ts';
@@ -32,25 +33,25 @@ import { baselineWarnings, crashWarnings, takeBaseline } from '../../rollout/hea
 import { DEFAULT_TIMEOUT_MS, initialProgress } from '../../rollout/progress.ts';
 import { readRolloutState } from '../../rollout/rollout-state.ts';
 import { checkDistinctRoutes } from '../../rollout/route-order.ts';
-import { originOf } from '../admission/admit-services.ts';
-import { reviewRevision } from '../admission/revision-rules.ts';
 import { describePlannedData } from '../effects/change-effects.ts';
 import { dryRunWrites } from '../effects/dry-run.ts';
 import { outageWarnings } from '../effects/outage-warnings.ts';
 import type { PlanInputs, PlanRequest } from '../inputs.ts';
 import { planRegrouping } from '../placement/regrouping.ts';
-import type { ProposedRevision } from '../proposed-revision.ts';
+import { type ProposedRevision, withViolations } from '../proposed-revision.ts';
 import { chooseFallback, findLeftovers, isStackReady, touchedData, withAdoptedData } from '../rollback/fallback.ts';
 import { describeNewPasswords, withNewPasswords } from '../rollback/new-passwords.ts';
 import { dataStopsOf, freeSpaceNotes, planData } from '../volumes/data-steps.ts';
 import { planDatabases } from '../volumes/database-files.ts';
 import { checkNoRecovery, checkNoRestore } from '../volumes/existing-volumes.ts';
+import { acceptedOmissions, originOf } from './admit-services.ts';
 import { endEarlierDeployment, lockAgainstOperations } from './earlier-deployment.ts';
 import { enforceRefusals, noteDigests, notesOfChecks } from './findings.ts';
 import { withLoginChanges } from './login-changes.ts';
 import { previewFields } from './previews.ts';
 import { oneThenAllServices, planComparison } from './release-baselines.ts';
 import { blockedUpdateWarnings } from './replace-blocked-deployment.ts';
+import { REVISION_CHECKS } from './revision-checks.ts';
 import { expiredRecords, keptJobResults, newRevisions, revisionCreation } from './revision-history.ts';
 import { hasSameRecord } from './same-record.ts';
 import { hasNothingToProve, unprovenServices } from './unproven-services.ts';
@@ -118,13 +119,26 @@ export function decideSubmission(
     inputs.databases,
     upgradedData(request),
   );
-  const ofRules = reviewRevision(originOf(view, request), { proposed, request, inputs, changes, upgrades: Upgrades });
-  const reviewed = [...proposed.findings, ...aboutDatabases, ...ofRules];
+  const complete = withViolations(
+    withViolations(proposed, 'database-files', aboutDatabases),
+    'regrouping',
+    regroupings,
+  );
+  const write = {
+    origin: originOf(view, request),
+    accepted: acceptedOmissions(request),
+    proposed: complete,
+    request,
+    inputs,
+    changes,
+    upgrades: Upgrades,
+  };
+  const reviewed = [...complete.findings, ...reviewRevision(write, REVISION_CHECKS)];
   // A request that changes nothing is refused only for its databases.
   if (aboutDatabases.some(({ severity }) => severity === 'refusal')) enforceRefusals(reviewed);
   const accepted = reviewed.filter(({ severity }) => severity !== 'refusal');
   const locations = findingsAbout('note', name, { data: describePlannedData(view, changes) });
-  const common = [...accepted, ...locations, ...regroupings];
+  const common = [...accepted, ...locations];
   const tracksData = origin === 'deploy' && !proposed.kept?.size;
   // `ruche status` warns of a stack whose volumes no deployment has examined. Only a new revision ends that warning, so
   // such a stack gets one even if nothing changes.

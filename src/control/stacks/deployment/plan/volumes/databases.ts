@@ -23,15 +23,12 @@ import { type Finding, finding, refusal } from '../../../../runtime/write-contex
 import { earlierDatabaseLabels } from '../../../../services/admission/index.ts';
 import { locateReplica, mountsOf } from '../../../../volumes/records/index.ts';
 import { nameOfSpec, servicesOfStack } from '../../revisions/lookup.ts';
-import { type ProposedRevision, withFindings } from '../proposed-revision.ts';
+import type { ProposedRevision } from '../proposed-revision.ts';
 import type { ImagePaths } from './implicit-volumes.ts';
 
 type Images = ReadonlyMap<string, ImagePaths> | undefined;
 
-/**
- * Stores what each recognized database is in its spec, and refuses a data directory that is scratch space. The
- * anonymous volumes that are data must have their names already.
- */
+/** Stores what each recognized database is in its spec. */
 export function withDatabaseDirectories(proposed: ProposedRevision, images: Images): ProposedRevision {
   const { view, stack, content } = proposed;
   const liveServices = servicesOfStack(view, stack);
@@ -44,8 +41,12 @@ export function withDatabaseDirectories(proposed: ProposedRevision, images: Imag
     if (labels === undefined) return service;
     return { ...service, Spec: { ...Spec, Labels: { ...Spec.Labels, ...labels } } };
   });
-  const refusals = Services.flatMap(({ Spec }) => refuseScratchData(Spec, images?.get(nameOfSpec(Spec))));
-  return withFindings({ ...proposed, content: { ...content, Services } }, refusals);
+  return { ...proposed, content: { ...content, Services } };
+}
+
+/** Refuses a data directory that is scratch space. The anonymous volumes that are data must have their names already. */
+export function scratchDatabaseRefusals({ content }: ProposedRevision, images: Images): Finding[] {
+  return content.Services.flatMap(({ Spec }) => refuseScratchData(Spec, images?.get(nameOfSpec(Spec))));
 }
 
 type Labels = Readonly<Record<string, string>>;
@@ -64,23 +65,29 @@ export function databaseLabels(image: ImagePaths): Labels | undefined {
 /** Matches the name of a variable with which MariaDB or MySQL gets a root password that its container does not know. */
 const UNKNOWN_ROOT_PASSWORD = /^(MARIADB|MYSQL)_(RANDOM_ROOT_PASSWORD|ROOT_PASSWORD_HASH)(_FILE)?(?==.)/;
 
-/** Makes the label `ruche.backup.dump` enough for daily dumps, and refuses it where no command could write them. */
-export function withDumpSchedules(proposed: ProposedRevision, images: Images): ProposedRevision {
-  const hasDumpLabel = (spec: ServiceSpec) => labelValue(spec, DUMP_LABEL);
+const hasDumpLabel = (spec: ServiceSpec) => labelValue(spec, DUMP_LABEL);
+
+/** Makes the label `ruche.backup.dump` enough for daily dumps. */
+export function withDumpSchedules(proposed: ProposedRevision): ProposedRevision {
   const Services = proposed.content.Services.map((service) => {
     const { Spec } = service;
     if (!hasDumpLabel(Spec) || !hasDump(Spec) || parentStackOf(proposed.stack) !== undefined) return service;
     return { ...service, Spec: { ...Spec, Labels: { 'ruche.backup.schedule': '@daily', ...Spec.Labels } } };
   });
+  return { ...proposed, content: { ...proposed.content, Services } };
+}
+
+/** Refuses that label where no command could write the dumps. */
+export function dumpRefusals({ content, kept }: ProposedRevision, images: Images): Finding[] {
   // The plan that only checks a request has not read the images.
-  const dumped = Services.filter(({ Spec }) => images !== undefined && hasDumpLabel(Spec));
-  const refusals = dumped.flatMap(({ Spec }) => {
+  if (images === undefined) return [];
+  const dumped = content.Services.filter(({ Spec }) => hasDumpLabel(Spec) && !kept?.has(nameOfSpec(Spec)));
+  return dumped.flatMap(({ Spec }) => {
     const name = nameOfSpec(Spec);
-    const obstacle = findDumpObstacle(Spec, images?.has(name) === true);
+    const obstacle = findDumpObstacle(Spec, images.has(name));
     if (obstacle === undefined) return [];
     return finding('refusal', 'half-protected', name, `${name}: the label ${DUMP_LABEL} ${obstacle}`);
   });
-  return withFindings({ ...proposed, content: { ...proposed.content, Services } }, refusals);
 }
 
 function findDumpObstacle(spec: ServiceSpec, wasImageRead: boolean): string | undefined {

@@ -55,7 +55,7 @@ import {
 import type { ServiceChange } from '../../revisions/compare.ts';
 import { nameOfSpec, servicesOfStack } from '../../revisions/lookup.ts';
 import { checkedSlots } from '../../revisions/stack-volumes.ts';
-import type { ProposedRevision } from '../proposed-revision.ts';
+import { type ProposedRevision, withViolations } from '../proposed-revision.ts';
 
 /** A volume that a node has reported. */
 export interface FoundVolume {
@@ -148,7 +148,7 @@ export function withExistingVolumes(
 ): ProposedRevision {
   const view = new StagedView(proposed.view);
   const preparations = [...proposed.preparations];
-  const findings = [...proposed.findings];
+  const findings: Finding[] = [];
   for (const lookup of volumesToLookUp(
     view,
     proposed.stack,
@@ -193,7 +193,7 @@ export function withExistingVolumes(
     }
   }
   findings.push(...warningsAbout(proposed.stack, { volume: describeUnownedVolumes(view, proposed) }));
-  return { ...proposed, view, preparations, findings };
+  return withViolations({ ...proposed, view, preparations }, 'existing-volumes', findings);
 }
 
 /**

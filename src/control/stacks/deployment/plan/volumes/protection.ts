@@ -36,7 +36,7 @@ import type { ServiceChange } from '../../revisions/compare.ts';
 import { nameOfSpec, servicesOfStack } from '../../revisions/lookup.ts';
 import { constraintsOf, GroupBuilder } from '../placement/group-builder.ts';
 import type { Need } from '../placement/single-host-needs.ts';
-import { type DataMove, type ProposedRevision, withFindings } from '../proposed-revision.ts';
+import type { DataMove, ProposedRevision } from '../proposed-revision.ts';
 import { type AcceptedRequest, keepsService } from '../request/accept-request.ts';
 
 const specsOf = ({ content }: ProposedRevision) => content.Services.map(({ Spec }) => Spec);
@@ -127,14 +127,14 @@ export function withDataMoves(
   const view = new StagedView(proposed.view);
   for (const { records, target } of moves)
     for (const record of records) view.add(putIfUnchanged('volumeRecord', { ...record, ...target, IsPooled: true }));
-  const questions = moves.map(({ move: { Service, From, To } }) => {
+  return { ...proposed, view, viewBeforeMoves: proposed.view, dataMoves: moves.map(({ move }) => move) };
+}
+
+export function dataMoveQuestions({ dataMoves = [] }: ProposedRevision): Finding[] {
+  return dataMoves.map(({ Service, From, To }) => {
     const message = `${Service} first moves from ${From} to ${To} with its volumes, because x-ruche protects the data as of one instant; it stops briefly, and loses no write`;
     return finding('question', 'data-moved', Service, message);
   });
-  return withFindings(
-    { ...proposed, view, viewBeforeMoves: proposed.view, dataMoves: moves.map(({ move }) => move) },
-    questions,
-  );
 }
 
 type Sizes = ReadonlyMap<string, number>;

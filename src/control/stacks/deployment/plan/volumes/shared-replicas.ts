@@ -13,7 +13,7 @@ import { type Finding, finding } from '../../../../runtime/write-context.ts';
 import { canShareData, withSharedData } from '../../../../volumes/records/index.ts';
 import { nameOfSpec, servicesOfStack } from '../../revisions/lookup.ts';
 import { writtenVolumes } from '../../revisions/volume-handover.ts';
-import { type ProposedRevision, withFindings } from '../proposed-revision.ts';
+import { type ProposedRevision, withViolations } from '../proposed-revision.ts';
 import type { FoundVolume } from './existing-volumes.ts';
 
 /** @param found The volumes that the nodes have reported, which may have no records yet. */
@@ -36,7 +36,7 @@ export function withSharedReplicas(proposed: ProposedRevision, found: readonly F
     }
     return { ...service, Spec };
   });
-  return withFindings({ ...proposed, content: { ...content, Services } }, findings);
+  return withViolations({ ...proposed, content: { ...content, Services } }, 'added-writers', findings);
 }
 
 function writesTo({ Spec }: Service, data: readonly string[]): boolean {

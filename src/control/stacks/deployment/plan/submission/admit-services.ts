@@ -13,17 +13,22 @@ import { predecessorsOf } from '../../revisions/volume-handover.ts';
 import type { PlanInputs, PlanRequest } from '../inputs.ts';
 import { type ProposedRevision, withFindings } from '../proposed-revision.ts';
 
-export function originOf(view: View, request: PlanRequest): PlannedOrigin | 'removal' {
+export function originOf(view: View, request: PlanRequest): PlannedOrigin {
   if (request.kind === 'deploy' && parentStackOf(request.accepted.stack) !== undefined) return 'preview';
   if (request.kind === 'rollback' && servicesOfStack(view, request.stack).size === 0) return 'restore';
   return request.kind;
+}
+
+/** Returns what the user gives up, each as `CODE:NAME`. */
+export function acceptedOmissions(request: PlanRequest): readonly string[] {
+  if (request.kind === 'deploy') return request.sent.Accepted ?? [];
+  return request.kind === 'rollback' ? (request.accepted ?? []) : [];
 }
 
 /** Returns the revision with what its services keep, and with the findings of the rules. */
 export function admitServices(proposed: ProposedRevision, request: PlanRequest, inputs: PlanInputs): ProposedRevision {
   const { view, stack, content, kept } = proposed;
   const origin = originOf(view, request);
-  if (origin === 'removal') return proposed;
   const liveServices = servicesOfStack(view, stack);
   const contextOf = planContexts(proposed, request, inputs);
   const findings: Finding[] = [];
@@ -35,7 +40,7 @@ export function admitServices(proposed: ProposedRevision, request: PlanRequest, 
     findings.push(...warnings.map(withNamedSubject), ...obstacles);
     return spec === service.Spec ? service : { ...service, Spec: spec };
   });
-  const reviewed = withFindings(proposed, findings);
+  const reviewed = { ...proposed, findings: [...proposed.findings, ...findings] };
   if (Services.every((service, at) => service === content.Services[at])) return reviewed;
   const complete = withAuthServices({ ...reviewed, content: withPayloads(proposed, Services) });
   // The stored Compose files lack what was kept, and a later change of variables must not take that away.
@@ -60,7 +65,7 @@ function planContexts(
     protection: sent.Protection ?? {},
     emptyPaths: new Set(emptyVolumes.map(({ Name }) => Name)).difference(filledNames),
     allowsEmptyVolumes: (request.kind === 'rollback' ? request.withData : sent.AllowsEmptyVolumes) === true,
-    accepted: (request.kind === 'rollback' ? request.accepted : sent.Accepted) ?? [],
+    accepted: acceptedOmissions(request),
   };
   return (spec) => {
     const name = nameOfSpec(spec);
