@@ -306,6 +306,7 @@ export {
   taskRouting,
   toleratedConditions,
 } from './replicas/tasks/index.ts';
+export { type Fact, known, unknown } from './runtime/fact.ts';
 export type { JobOutcome, LeaderJob } from './runtime/leader-job.ts';
 export type { Loop, LoopContext, QuarantineReport } from './runtime/loop.ts';
 export { revertedChanges } from './runtime/reverted-changes.ts';
@@ -452,6 +453,7 @@ export {
   projectFileUpdates,
   type RemovedPayload,
   type ReplacedPassword,
+  type RequestInputs,
   type RotationScope,
   recordsWrittenBy,
   removedPayloads,
@@ -489,6 +491,7 @@ export {
   variablesAndRemovals,
   volumeQueries,
   volumesRemovedLater,
+  withChangeFacts,
   withoutReplacedValues,
   withoutVariables,
 } from './stacks/deployment/index.ts';

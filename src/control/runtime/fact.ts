@@ -6,3 +6,10 @@ export type Fact<T> =
 
 export const known = <T>(value: T): Fact<T> => ({ state: 'known', value });
 export const unknown = (cause: string): Fact<never> => ({ state: 'unknown', cause });
+
+/** Returns the values of the known facts, for work that an unknown one cannot contribute to. A rule must decide about the others. */
+export function knownValues<Key, T>(facts: ReadonlyMap<Key, Fact<T>>): Map<Key, T> {
+  const values = new Map<Key, T>();
+  for (const [key, fact] of facts) if (fact.state === 'known') values.set(key, fact.value);
+  return values;
+}

@@ -4,6 +4,7 @@ import { baseError } from '../../../src/base/index.ts';
 import {
   type AcceptedRequest,
   type AnonymousData,
+  known,
   type VolumeInputs,
   volumeQueries,
 } from '../../../src/control/index.ts';
@@ -16,7 +17,9 @@ import { ANONYMOUS_LEDGER } from './data.ts';
 
 export function gatherVolumes(world: World, view: View, request: AcceptedRequest): VolumeInputs {
   // The simulated images declare no volumes, so the anonymous ones are those in the specs.
-  const images = new Map(request.services.map(({ Spec }) => [Spec.Name ?? '', { volumes: [], withChangedFiles: [] }]));
+  const images = new Map(
+    request.services.map(({ Spec }) => [Spec.Name ?? '', known({ volumes: [], withChangedFiles: [] })]),
+  );
   const queries = volumeQueries(view, request, images);
   const anonymous = queries.anonymous.filter((data) =>
     hasAnonymousVolume(hostOf(world, data).engine.container(data.containerId)),

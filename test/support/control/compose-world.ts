@@ -1,5 +1,6 @@
 import { expect } from 'vitest';
 import { stackRequestOf } from '../../../src/compose/index.ts';
+import { known } from '../../../src/control/runtime/fact.ts';
 import { serviceUpdate } from '../../../src/control/services/writes/index.ts';
 import type { ImagePaths } from '../../../src/control/stacks/deployment/plan/volumes/implicit-volumes.ts';
 import type { DeploymentState, ServiceSpec, StackRequest } from '../../../src/model/index.ts';
@@ -29,7 +30,7 @@ export class ComposeWorld extends OperationWorld {
   constructor(images: Record<string, Partial<ImagePaths>> = {}) {
     super();
     const entries = Object.entries(images).map(
-      ([key, image]) => [`shop_${key}`, { volumes: [], withChangedFiles: [], ...image }] as const,
+      ([key, image]) => [`shop_${key}`, known({ volumes: [], withChangedFiles: [], ...image })] as const,
     );
     this.volumeInputs = { images: new Map(entries), anonymous: [], inventory: { volumes: [], unreachable: [] } };
   }

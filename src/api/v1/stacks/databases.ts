@@ -47,7 +47,8 @@ export async function examineDatabases(
 async function readServer(ports: ApiPorts, stack: string, service: RevisionService, signal: AbortSignal) {
   const { paths } = await readImageVolumes(ports, { stack, services: [service], built: new Set() }, signal);
   const [image] = paths.values();
-  return image && databaseOf({ Labels: { ...service.Spec.Labels, ...databaseLabels(image) } });
+  if (image?.state !== 'known') return undefined;
+  return databaseOf({ Labels: { ...service.Spec.Labels, ...databaseLabels(image.value) } });
 }
 
 async function find(ports: ApiPorts, query: DatabaseQuery, signal: AbortSignal): Promise<FoundDatabase[]> {

@@ -7,6 +7,7 @@ import {
   type PlanInputs,
   type PlanRequest,
   planBaselineExamination,
+  type RequestInputs,
   warningsAbout,
 } from '../../../control/index.ts';
 import type { Exchange } from '../../http/exchange.ts';
@@ -41,7 +42,7 @@ export type Purpose = 'release' | 'rehearsal' | 'check' | 'restore' | 'removal';
 export interface RequestFacts {
   /** The request, with the images that its tags stand for. */
   readonly request: PlanRequest;
-  readonly inputs: Pick<PlanInputs, 'volumes' | 'localNode' | 'hosts' | 'findings'>;
+  readonly inputs: Pick<RequestInputs, 'volumes' | 'localNode' | 'hosts' | 'findings'>;
   /** Gives the anonymous volumes of the current tasks their names. It must run just before the commit. */
   readonly adoptVolumes: () => Promise<void>;
 }

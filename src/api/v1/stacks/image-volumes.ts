@@ -4,11 +4,14 @@ import {
   type AcceptedRequest,
   clusterCredentials,
   describeResolutionFailure,
+  type Fact,
   type ImagePaths,
+  known,
   reusableCredentials,
   seededMounts,
   servicesOfStack,
   targetOf,
+  unknown,
 } from '../../../control/index.ts';
 import {
   anonymousPaths,
@@ -39,8 +42,8 @@ const MAX_PATHS_PER_IMAGE = 32;
 const PLAIN_PATH = /^(?=.*[^/.])[^\p{Cc}\p{Cf}{}]{1,1024}$/u;
 
 export interface DeclaredVolumes {
-  /** By service name. A service whose image could not be read has no entry. */
-  readonly paths: ReadonlyMap<string, ImagePaths>;
+  /** By service name. */
+  readonly paths: ReadonlyMap<string, Fact<ImagePaths>>;
   readonly warnings: readonly string[];
 }
 
@@ -57,7 +60,7 @@ export async function readImageVolumes(
   const images = imageCopies?.();
   const view = requireManager(swarm).view();
   const liveServices = servicesOfStack(view, stack);
-  const paths = new Map<string, ImagePaths>();
+  const paths = new Map<string, Fact<ImagePaths>>();
   const warnings: string[] = [];
   const permits = new Semaphore(MAX_CONCURRENT_LOOKUPS);
   const deadline = { what: 'the lookup', timeoutMs: LOOKUP_TIMEOUT_MS, signal };
@@ -83,10 +86,13 @@ export async function readImageVolumes(
     const reference = imageReferenceOf(Spec);
     const { Name = '' } = Spec;
     if (images === undefined) return;
-    const warn = (reason: string) =>
-      void warnings.push(
-        `${Name}: the managers cannot read its image (${reason}); if it has a VOLUME, mount a named volume at exactly that path to keep the data`,
+    const warn = (reason: string) => {
+      const cause = `the managers cannot read its image (${reason})`;
+      paths.set(Name, unknown(cause));
+      warnings.push(
+        `${Name}: ${cause}; if it has a VOLUME, mount a named volume at exactly that path to keep the data`,
       );
+    };
     if (Pin === undefined && isMutableReference(reference)) return warn('the tag is not resolved');
     const image = Pin === undefined ? reference : pinnedReference(reference, Pin, undefined);
     const live = liveServices.get(Name);
@@ -108,16 +114,19 @@ export async function readImageVolumes(
       const mayBeHidden = built.has(Name) && Pin?.Source === 'cluster' && view.get('stack', stackId(stack));
       const withChangedFiles = mayBeHidden ? await compareFiles(Spec, image, volumes) : [];
       const server = findServer(Spec, settings);
-      paths.set(Name, {
-        volumes,
-        withChangedFiles,
-        database: server?.name,
-        databaseVersion: server?.version,
-        hasHealthCheck: Boolean(settings.HealthTest?.length) || undefined,
-        dataDirectory: findDataDirectory(Spec, settings),
-        dataStore: findDataStore(Spec, settings),
-        filesDataByHostname: filesDataByHostname(Spec, settings) || undefined,
-      });
+      paths.set(
+        Name,
+        known({
+          volumes,
+          withChangedFiles,
+          database: server?.name,
+          databaseVersion: server?.version,
+          hasHealthCheck: Boolean(settings.HealthTest?.length) || undefined,
+          dataDirectory: findDataDirectory(Spec, settings),
+          dataStore: findDataStore(Spec, settings),
+          filesDataByHostname: filesDataByHostname(Spec, settings) || undefined,
+        }),
+      );
     } catch (error) {
       signal.throwIfAborted();
       warn(describeResolutionFailure(error));

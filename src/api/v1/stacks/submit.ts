@@ -10,6 +10,7 @@ import {
   type PlanRequest,
   planDeployment,
   visibleView,
+  withChangeFacts,
 } from '../../../control/index.ts';
 import type { VolumeStep } from '../../../model/index.ts';
 import { advise, parentStackOf } from '../../../model/index.ts';
@@ -95,7 +96,7 @@ interface Prepared {
   readonly planned: DeploymentPlan;
   readonly ofRequest: RequestFacts;
   readonly ofChanges: ChangeFacts;
-  /** Decides again with the same facts, on the state at the time of the commit. */
+  /** Decides on the state at the time of the commit, with the same facts. */
   readonly decide: (view: View, now: Instant) => DeploymentPlan;
 }
 
@@ -105,8 +106,8 @@ export async function planRequest(ports: ApiPorts, exchange: Exchange<'plan'>, s
 }
 
 /**
- * Gathers the facts, and plans. The facts about the running services need a draft of the plan, which authorizes the request
- * and finds the services that change.
+ * Gathers the facts about the request, plans it, and completes that plan with the facts about its changes. Those come second,
+ * because only an authorized request may send requests to services and read their data.
  *
  * @throws {RucheError} `stack-plan-outdated` if the request names the fingerprint of another plan.
  */
@@ -123,15 +124,20 @@ async function prepare(
   const common = { ...ofRequest.inputs, random: ports.random, timeoutMs, acceptedStatus, volumeSteps };
   const storeNow = () => requireManager(ports.swarm).storeNow();
 
+  const inputsAt = (view: View, now: Instant, facts: ChangeFacts['inputs']): PlanInputs => {
+    if (request.kind === 'deploy') checkBaseRevision(view, request.accepted.stack, request.sent);
+    return { ...common, ...facts, now, caller: callerOf(exchange, view) };
+  };
+
   const view = await consistentView(ports.swarm, exchange.signal);
-  const draft = authorizedPlan(exchange, view, request, { ...common, now: storeNow() });
+  const draft = audited(exchange, planDeployment(view, request, inputsAt(view, storeNow(), {})));
   if (request.kind === 'deploy') {
     const specs = draft.proposed.content.Services.map(({ Spec }) => Spec);
     checkDeployedCertificates(draft.proposed.view, specs, storeNow());
   }
   const ofChanges = await gatherForChanges(ports, exchange, { request, purpose, draft }, checkFit);
   const decide = (latest: View, now: Instant) =>
-    authorizedPlan(exchange, latest, request, { ...common, ...ofChanges.inputs, now });
+    audited(exchange, withChangeFacts(latest, draft, request, inputsAt(latest, now, ofChanges.inputs)));
   const hasNewFacts = Object.keys(ofChanges.inputs).length > 0;
   const planned = hasNewFacts ? decide(requireManager(ports.swarm).view(), storeNow()) : draft;
   const fingerprint = exchange.queryParams.get('plan');
@@ -139,20 +145,14 @@ async function prepare(
   return { planned, ofRequest, ofChanges, decide };
 }
 
-function authorizedPlan(
-  exchange: Exchange,
-  view: View,
-  request: PlanRequest,
-  inputs: Omit<PlanInputs, 'caller'>,
-): DeploymentPlan {
-  if (request.kind === 'deploy') checkBaseRevision(view, request.accepted.stack, request.sent);
-  const decided = planDeployment(view, request, { ...inputs, caller: callerOf(exchange, view) });
-  const { proposed, submission } = decided;
+/** Names an authorized plan as the subject of its request, for the audit log. */
+function audited(exchange: Exchange, plan: DeploymentPlan): DeploymentPlan {
+  const { proposed, submission } = plan;
   const specs = proposed.content.Services.map(({ Spec }) => Spec);
   const changed = submission.changes.filter(({ action }) => action !== 'none').map(({ name }) => name);
   const revision = { number: submission.revision, copyOf: proposed.copyOf, specs, changed };
   exchange.subject = { id: undefined, name: proposed.stack, revision };
-  return decided;
+  return plan;
 }
 
 const outdated = ({ proposed }: DeploymentPlan) => apiError('stack-plan-outdated', { name: proposed.stack });

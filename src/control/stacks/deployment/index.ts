@@ -49,6 +49,7 @@ export {
   type Caller,
   type PlanInputs,
   type PlanRequest,
+  type RequestInputs,
   unrestrictedCaller,
   type VolumeInputs,
   volumeQueries,
@@ -61,7 +62,7 @@ export {
   type StartCheck,
   startObstacles,
 } from './plan/placement/start-requirements.ts';
-export { type DeploymentPlan, planDeployment } from './plan/plan-deployment.ts';
+export { type DeploymentPlan, planDeployment, withChangeFacts } from './plan/plan-deployment.ts';
 export type { InheritedInput, ProposedRevision } from './plan/proposed-revision.ts';
 export { type AcceptedRequest, acceptStackRequest } from './plan/request/accept-request.ts';
 export type { ReplacedPassword } from './plan/rollback/new-passwords.ts';

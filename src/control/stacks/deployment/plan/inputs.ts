@@ -12,6 +12,7 @@ import type {
   VolumeStep,
 } from '../../../../model/index.ts';
 import type { View } from '../../../../store/index.ts';
+import { type Fact, knownValues } from '../../../runtime/fact.ts';
 import type { Note, WriteContext } from '../../../runtime/write-context.ts';
 import type { Examinations } from '../comparison/examine.ts';
 import type { HostState } from './placement/start-requirements.ts';
@@ -92,8 +93,8 @@ export function unrestrictedCaller(user?: string): Caller {
 
 /** What the images and the nodes have reported about the volumes of a deployment. */
 export interface VolumeInputs {
-  /** The `VOLUME` paths of each service's image, by service name. An image that could not be read has no entry. */
-  readonly images: ReadonlyMap<string, ImagePaths>;
+  /** What each service's image contains, by service name. */
+  readonly images: ReadonlyMap<string, Fact<ImagePaths>>;
   /** The anonymous volumes that exist. The caller must have their nodes name them before it commits the plan. */
   readonly anonymous: readonly AnonymousData[];
   readonly inventory: VolumeInventory;
@@ -102,7 +103,8 @@ export interface VolumeInputs {
   readonly sizes?: ReadonlyMap<string, number> | undefined;
 }
 
-export interface PlanInputs extends WriteContext {
+/** What is known before a request has been authorized. The planning steps see nothing else. */
+export interface RequestInputs extends WriteContext {
   readonly caller: Caller;
   /** How long the deployment may make no progress, in milliseconds. */
   readonly timeoutMs?: number | undefined;
@@ -115,6 +117,12 @@ export interface PlanInputs extends WriteContext {
   readonly localNode?: NodeId | undefined;
   /** The host paths and limits of the nodes that could be chosen for such services. */
   readonly hosts?: ReadonlyMap<NodeId, HostState> | undefined;
+  /** What the caller has noticed while it gathered the inputs, such as a tag that it could not resolve. */
+  readonly findings?: readonly Note[];
+}
+
+/** Adds what is known about the services that an authorized request changes. */
+export interface PlanInputs extends RequestInputs {
   /**
    * How the running versions of the changed services behave, which is the result of `planBaselineExamination`. Without it,
    * the release is not compared with them.
@@ -128,8 +136,11 @@ export interface PlanInputs extends WriteContext {
   readonly databases?: DatabaseInputs | undefined;
   /** The passwords of this release that the databases already have. Its rollback keeps them. */
   readonly passwords?: readonly ReplacedPassword[] | undefined;
-  /** What the caller has noticed while it gathered the inputs, such as a tag that it could not resolve. */
-  readonly findings?: readonly Note[];
+}
+
+/** Returns the images that have been read, or `undefined` for a plan that reads none. The rule `unread-images` covers the others. */
+export function readImages({ volumes }: RequestInputs): ReadonlyMap<string, ImagePaths> | undefined {
+  return volumes && knownValues(volumes.images);
 }
 
 /**
@@ -144,7 +155,7 @@ export function volumeQueries(
   accepted: AcceptedRequest,
   images: VolumeInputs['images'],
 ): { readonly anonymous: readonly AnonymousData[]; readonly names: readonly string[] } {
-  const { services, anonymous } = nameImplicitVolumes(view, accepted, images);
+  const { services, anonymous } = nameImplicitVolumes(view, accepted, knownValues(images));
   const specs = services.map(({ Spec }) => Spec);
   return { anonymous, names: volumesToLookUp(view, accepted.stack, specs).map(({ mount }) => mount.name) };
 }

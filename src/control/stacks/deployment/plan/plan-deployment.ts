@@ -4,7 +4,7 @@ import type { View } from '../../../../store/index.ts';
 import type { Finding } from '../../../runtime/write-context.ts';
 import { contentOf, requireRecord, requireStack } from '../revisions/lookup.ts';
 import { dataRollbackTarget } from '../rollout/release-snapshots.ts';
-import type { DeployRequest, PlanInputs, PlanRequest } from './inputs.ts';
+import type { DeployRequest, PlanInputs, PlanRequest, RequestInputs } from './inputs.ts';
 import { withCurrentNodes } from './placement/colocation.ts';
 import { proposeCloneStage } from './propose-clone.ts';
 import { emptyRevision, type ProposedRevision, requestedRevision, withFindings } from './proposed-revision.ts';
@@ -20,6 +20,8 @@ import { formerNameWarnings } from './volumes/former-name.ts';
 export interface DeploymentPlan {
   /** The store as it is before the revision's networks, secrets, configs and volume records are created. */
   readonly view: View;
+  /** The index of that view when the plan was made. The view itself follows later writes. */
+  readonly index: number;
   readonly proposed: ProposedRevision;
   readonly submission: Submission;
   /** All notes and questions, in the order in which they were found. */
@@ -43,16 +45,34 @@ export function planDeployment(
   inputs: PlanInputs,
   steps: readonly PlanStep[] = PLAN_STEPS,
 ): DeploymentPlan {
-  const proposed = withFindings(
-    admitServices(propose(view, request, inputs, steps), request, inputs),
-    inputs.findings ?? [],
-  );
+  const admitted = admitServices(propose(view, request, inputs, steps), request, inputs);
+  return decide(view, withFindings(admitted, inputs.findings ?? []), request, inputs);
+}
+
+/**
+ * Completes a plan with the facts about the services that it changes. Those facts change no spec, so the planning steps
+ * run again only if the store has changed while they were gathered.
+ *
+ * @param view The store as it is now.
+ */
+export function withChangeFacts(
+  view: View,
+  plan: DeploymentPlan,
+  request: PlanRequest,
+  inputs: PlanInputs,
+): DeploymentPlan {
+  const isCurrent = view === plan.view && view.index === plan.index;
+  return isCurrent ? decide(view, plan.proposed, request, inputs) : planDeployment(view, request, inputs);
+}
+
+function decide(view: View, proposed: ProposedRevision, request: PlanRequest, inputs: PlanInputs): DeploymentPlan {
   const { submission, findings } = decideSubmission(proposed, request, inputs);
   const notes = [...findings, ...notesOfChecks(submission.checks)];
   const repeated = repeatedNotes(view.get('stack', stackId(proposed.stack)), notes);
   const renames = request.kind === 'deploy' ? formerNameWarnings(proposed, inputs.caller.permissions) : [];
   return {
     view,
+    index: view.index,
     proposed,
     submission,
     findings: [...findings, ...renames],
@@ -60,7 +80,12 @@ export function planDeployment(
   };
 }
 
-function propose(view: View, request: PlanRequest, inputs: PlanInputs, steps: readonly PlanStep[]): ProposedRevision {
+function propose(
+  view: View,
+  request: PlanRequest,
+  inputs: RequestInputs,
+  steps: readonly PlanStep[],
+): ProposedRevision {
   switch (request.kind) {
     case 'deploy':
       return runSteps(view, request, inputs, steps);
@@ -78,7 +103,7 @@ function propose(view: View, request: PlanRequest, inputs: PlanInputs, steps: re
 function runSteps(
   view: View,
   request: DeployRequest,
-  inputs: PlanInputs,
+  inputs: RequestInputs,
   steps: readonly PlanStep[],
 ): ProposedRevision {
   const { stack, services } = request.accepted;
@@ -94,7 +119,7 @@ function runSteps(
 function copyRevision(
   view: View,
   request: Extract<PlanRequest, { kind: 'rollback' }>,
-  { now, random, caller }: PlanInputs,
+  { now, random, caller }: RequestInputs,
 ): ProposedRevision {
   const stack = requireStack(view, request.stack);
   const requested = request.revision === undefined ? undefined : requireRecord(stack, `${request.revision}`);

@@ -5,7 +5,7 @@
 import { withManualChanges } from './checkout/applied-variables.ts';
 import { withAuthors } from './checkout/input-authors.ts';
 import { withUpdatedDotenv } from './checkout/kept-variables.ts';
-import type { DeployRequest, PlanInputs } from './inputs.ts';
+import { type DeployRequest, type RequestInputs, readImages } from './inputs.ts';
 import { withColocation } from './placement/colocation.ts';
 import { type ProposedRevision, withViolations } from './proposed-revision.ts';
 import { resolveNames } from './request/resolve-names.ts';
@@ -21,7 +21,7 @@ import { withStandbyAdvice, withStandbyGroups } from './volumes/standby-groups.t
 /** One step from a request to a revision. It returns the revision with its own changes and findings, and has no side effects. */
 export interface PlanStep {
   readonly name: string;
-  run(proposed: ProposedRevision, request: DeployRequest, inputs: PlanInputs): ProposedRevision;
+  run(proposed: ProposedRevision, request: DeployRequest, inputs: RequestInputs): ProposedRevision;
 }
 
 /**
@@ -37,7 +37,7 @@ export const PLAN_STEPS: readonly PlanStep[] = [
   { name: 'name-anonymous-volumes', run: nameAnonymousVolumes },
   {
     name: 'record-databases',
-    run: (proposed, _request, { volumes }) => withDatabaseDirectories(proposed, volumes?.images),
+    run: (proposed, _request, inputs) => withDatabaseDirectories(proposed, readImages(inputs)),
   },
   {
     name: 'share-data-of-replicas',
@@ -68,24 +68,29 @@ export const PLAN_STEPS: readonly PlanStep[] = [
   { name: 'keep-manual-changes', run: withManualChanges },
 ];
 
-function nameAnonymousVolumes(proposed: ProposedRevision, { accepted }: DeployRequest, { volumes }: PlanInputs) {
-  if (volumes === undefined) return proposed;
+function nameAnonymousVolumes(proposed: ProposedRevision, { accepted }: DeployRequest, inputs: RequestInputs) {
+  const images = readImages(inputs);
+  if (images === undefined) return proposed;
   const { view, content } = proposed;
-  const { services, findings } = nameImplicitVolumes(view, accepted, volumes.images);
+  const { services, findings } = nameImplicitVolumes(view, accepted, images);
   return withViolations({ ...proposed, content: { ...content, Services: services } }, 'anonymous-volumes', findings);
 }
 
-function findDatabases(proposed: ProposedRevision, _request: DeployRequest, { volumes }: PlanInputs) {
-  const names = [...(volumes?.images ?? [])].flatMap(([name, { database }]) => (database === undefined ? [] : name));
+function findDatabases(proposed: ProposedRevision, _request: DeployRequest, inputs: RequestInputs) {
+  const names = [...(readImages(inputs) ?? [])].flatMap(([name, { database }]) => (database === undefined ? [] : name));
   return { ...proposed, databases: new Set(names) };
 }
 
-function colocateServices(proposed: ProposedRevision, { sent }: DeployRequest, { localNode, hosts }: PlanInputs) {
+function colocateServices(proposed: ProposedRevision, { sent }: DeployRequest, { localNode, hosts }: RequestInputs) {
   return withColocation(proposed, localNode, hosts, protectionNeeds(proposed, sent.Protection));
 }
 
 /** Replaces the names of networks, secrets and configs with IDs, and prepares the creation of the missing ones. */
-function resolveObjects(proposed: ProposedRevision, { accepted }: DeployRequest, { now, random, caller }: PlanInputs) {
+function resolveObjects(
+  proposed: ProposedRevision,
+  { accepted }: DeployRequest,
+  { now, random, caller }: RequestInputs,
+) {
   caller.authorizeNetworks(accepted.networks);
   return resolveNames(proposed, accepted, { now, random, permissions: caller.permissions, visible: caller.visible });
 }
@@ -97,7 +102,7 @@ function resolveObjects(proposed: ProposedRevision, { accepted }: DeployRequest,
 function adoptExistingVolumes(
   proposed: ProposedRevision,
   { sent }: DeployRequest,
-  { now, random, volumes }: PlanInputs,
+  { now, random, volumes }: RequestInputs,
 ) {
   if (volumes === undefined) return proposed;
   const { anonymous, inventory } = volumes;

@@ -15,6 +15,7 @@ import {
 import { errorProblems } from '../../../../status/outages.ts';
 import { backupStateOf, repositoryUpdate } from '../../../data/backups/index.ts';
 import { planDataRollback, snapshotHoldJob } from '../../../data/operations/index.ts';
+import { known } from '../../../runtime/fact.ts';
 import type { LeaderJob } from '../../../runtime/leader-job.ts';
 import { putIfUnchanged } from '../../../runtime/writes.ts';
 import { listOperations } from '../../../volumes/records/index.ts';
@@ -253,7 +254,7 @@ test('the snapshots of two groups are taken side by side, before the release and
 
 test('a recognized database that never becomes ready gets its data back, although another service has data', () => {
   const world = new DataWorld([db('db:1'), app('app:1')]);
-  const images = new Map([['shop_db', { volumes: [], withChangedFiles: [], database: 'PostgreSQL' as const }]]);
+  const images = new Map([['shop_db', known({ volumes: [], withChangedFiles: [], database: 'PostgreSQL' as const })]]);
   world.volumeInputs = { images, anonymous: [], inventory: { volumes: [], unreachable: [] } };
   const notes = world.start([db('unready:1'), app('app:1')]).notes.map(({ message }) => message);
   expect(notes).toContainEqual(expect.stringContaining('that data returns too'));

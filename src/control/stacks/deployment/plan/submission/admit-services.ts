@@ -10,7 +10,7 @@ import { about } from '../../revisions/errors.ts';
 import { liveContent, mergeObjects } from '../../revisions/live-content.ts';
 import { baseRevision, nameOfSpec, servicesOfStack } from '../../revisions/lookup.ts';
 import { predecessorsOf } from '../../revisions/volume-handover.ts';
-import type { PlanInputs, PlanRequest } from '../inputs.ts';
+import type { PlanRequest, RequestInputs } from '../inputs.ts';
 import { type ProposedRevision, withFindings } from '../proposed-revision.ts';
 
 export function originOf(view: View, request: PlanRequest): PlannedOrigin {
@@ -26,7 +26,11 @@ export function acceptedOmissions(request: PlanRequest): readonly string[] {
 }
 
 /** Returns the revision with what its services keep, and with the findings of the rules. */
-export function admitServices(proposed: ProposedRevision, request: PlanRequest, inputs: PlanInputs): ProposedRevision {
+export function admitServices(
+  proposed: ProposedRevision,
+  request: PlanRequest,
+  inputs: RequestInputs,
+): ProposedRevision {
   const { view, stack, content, kept } = proposed;
   const origin = originOf(view, request);
   const liveServices = servicesOfStack(view, stack);
@@ -50,7 +54,7 @@ export function admitServices(proposed: ProposedRevision, request: PlanRequest, 
 function planContexts(
   { view, stack, content }: ProposedRevision,
   request: PlanRequest,
-  { volumes }: PlanInputs,
+  { volumes }: RequestInputs,
 ): (spec: ServiceSpec) => PlanContext {
   const sent = request.kind === 'deploy' ? request.sent : {};
   const requests = new Map(sent.Services?.map((service) => [service.Spec?.Name, service]));
@@ -69,12 +73,12 @@ function planContexts(
   };
   return (spec) => {
     const name = nameOfSpec(spec);
-    const image = volumes?.images.get(name);
+    const image = volumes?.images.get(name) ?? unknown('its image has not been read');
     return {
       ...common,
       predecessors: predecessorsOf(changeOf(name), changes).flatMap(({ live }) => live?.Spec ?? []),
       portsWithoutAddress: requests.get(name)?.PortsWithoutAddress ?? [],
-      dataStore: image === undefined ? unknown('its image could not be read') : known(image.dataStore),
+      dataStore: image.state === 'known' ? known(image.value.dataStore) : image,
     };
   };
 }

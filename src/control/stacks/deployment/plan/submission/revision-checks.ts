@@ -6,7 +6,7 @@ import type { ServiceChange } from '../../revisions/compare.ts';
 import { emptiedVariables } from '../checkout/emptied-variables.ts';
 import { dataAtRisk, dataLeftBehind } from '../effects/change-effects.ts';
 import { ipv6Findings } from '../effects/ipv6-clients.ts';
-import type { PlanInputs, PlanRequest } from '../inputs.ts';
+import { type PlanInputs, type PlanRequest, readImages } from '../inputs.ts';
 import { connectionFindings } from '../placement/connections.ts';
 import { engineNameRefusals } from '../placement/engine-names.ts';
 import type { ProposedRevision } from '../proposed-revision.ts';
@@ -46,17 +46,17 @@ function recordedBy(rule: RevisionRuleName) {
 
 export const REVISION_CHECKS: RevisionChecks<RevisionWrite> = {
   'anonymous-volumes': recordedBy('anonymous-volumes'),
-  'scratch-databases': ({ proposed, inputs }) => scratchDatabaseRefusals(proposed, inputs.volumes?.images),
+  'scratch-databases': ({ proposed, inputs }) => scratchDatabaseRefusals(proposed, readImages(inputs)),
   'added-writers': recordedBy('added-writers'),
-  'impossible-dumps': ({ proposed, inputs }) => dumpRefusals(proposed, inputs.volumes?.images),
+  'impossible-dumps': ({ proposed, inputs }) => dumpRefusals(proposed, readImages(inputs)),
   'partial-handovers': recordedBy('partial-handovers'),
   'existing-volumes': recordedBy('existing-volumes'),
   'data-moves': ({ proposed }) => dataMoveQuestions(proposed),
   'ignored-host-files': ({ proposed, inputs }) => ignoredHostFindings(proposed.stack, inputs.volumes?.ignoredPaths),
   'database-files': recordedBy('database-files'),
-  hostnames: ({ proposed, inputs }) => hostnameQuestions(proposed, inputs.volumes?.images),
+  hostnames: ({ proposed, inputs }) => hostnameQuestions(proposed, readImages(inputs)),
   'copied-passwords': ({ proposed }) => copiedPasswordRefusals(proposed),
-  'hidden-files': ({ proposed, inputs }) => hiddenFileQuestions(proposed, inputs.volumes?.images),
+  'hidden-files': ({ proposed, inputs }) => hiddenFileQuestions(proposed, readImages(inputs)),
   connections: ({ proposed }) => connectionFindings(proposed),
   'volume-options': ({ proposed }) => volumeOptionRefusals(proposed),
   'engine-names': ({ proposed }) => engineNameRefusals(proposed),

@@ -3,6 +3,7 @@
 import { expect, test, vi } from 'vitest';
 import { ComposeWorld } from '../../../../../../test/support/control/compose-world.ts';
 import { type DatabaseName, databaseOf, parseServer, withBranch } from '../../../../../model/index.ts';
+import { known } from '../../../../runtime/fact.ts';
 import { timeOfDay } from '../../../../runtime/write-context.ts';
 import { putIfUnchanged } from '../../../../runtime/writes.ts';
 import { canRollBack, type DeploymentPlan } from '../../index.ts';
@@ -45,7 +46,10 @@ class DatabaseWorld extends ComposeWorld {
     const volume = database === 'PostgreSQL' ? (isVersioned ? HOME : OLD_PATH) : '/var/lib/mysql';
     const dataDirectory = db.environment?.PGDATA ?? (isVersioned ? `${HOME}/${databaseVersion}/docker` : volume);
     const image = { volumes: [volume], withChangedFiles: [], database, databaseVersion, dataDirectory };
-    this.volumeInputs = { ...(this.volumeInputs ?? expect.unreachable()), images: new Map([[`shop_${key}`, image]]) };
+    this.volumeInputs = {
+      ...(this.volumeInputs ?? expect.unreachable()),
+      images: new Map([[`shop_${key}`, known(image)]]),
+    };
     const keys = { image: `${database.toLowerCase()}:${databaseVersion}`, volumes: [`data:${volume}`], ...db };
     return this.up({ [key]: keys }, { fields });
   }
