@@ -32,6 +32,14 @@ const repositorySchema = struct('ruche.CheckoutRepository', {
 });
 export type CheckoutRepository = Static<typeof repositorySchema>;
 
+/** Identifies a project that is in no repository, or is about to get one. The client reports it too. */
+const folderSchema = struct('ruche.CheckoutFolder', {
+  /** The absolute path, without links. Each run of a pipeline has the same one. */
+  Path: string(),
+  /** The inode number and the creation time, which a move keeps. Not every file system records that time. */
+  ID: string(),
+});
+
 /**
  * What a revision took from files that Git does not track, so that a checkout without them can deploy the same release.
  * Paths are relative to the project's directory. It has the values of variables, so viewers must not receive it.
@@ -53,6 +61,7 @@ export const checkoutRecordSchema = struct('ruche.CheckoutRecord', {
   /** The Compose files that were merged, and whether Git tracks each of them. */
   ComposeFiles: list(struct('ruche.ComposeFile', { Path: string(), IsUntracked: bool() })),
   Repository: pointer(repositorySchema),
+  Folder: pointer(folderSchema),
   /** The key `rehearse` of `x-ruche`. */
   Rehearses: bool(),
   /** The path of the untracked file of a secret or config, by its `payloadKey`. */

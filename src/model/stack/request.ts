@@ -96,6 +96,8 @@ export const stackRequestSchema = struct('ruche.StackRequest', {
   ),
   /** Whether the directories of `UnversionedVolumes` are in a Git checkout. Deleting files that another checkout may have sent is then a conflict. */
   IsCheckout: bool(),
+  /** Whether only the project's folder names the stack. `Checkout` must then show that it is the deployed project. */
+  IsNamedByFolder: bool(),
   /** The volumes in which only tracked files differ from `BaseRevision`. Their changes need no confirmation. */
   VerifiedVolumes: list(string()),
   /** Without it, the new revision has the record of the running one. */

@@ -1,7 +1,13 @@
 import { expect } from 'vitest';
 import { stackRequestOf } from '../../../src/compose/index.ts';
 import { known } from '../../../src/control/runtime/fact.ts';
+import { runToCompletion } from '../../../src/control/runtime/steps.ts';
 import { serviceUpdate } from '../../../src/control/services/writes/index.ts';
+import {
+  acceptStackRequest,
+  planDeployment,
+  unrestrictedCaller,
+} from '../../../src/control/stacks/deployment/index.ts';
 import type { ImagePaths } from '../../../src/control/stacks/deployment/plan/volumes/implicit-volumes.ts';
 import type { DeploymentState, ServiceSpec, StackRequest } from '../../../src/model/index.ts';
 import { stackOf } from '../compose-model.ts';
@@ -24,6 +30,12 @@ interface ProjectOptions {
   readonly state?: DeploymentState;
 }
 
+function requestOf(services: Record<string, object>, { files, top, fields }: ProjectOptions): StackRequest {
+  const entries = Object.entries(services).map(([key, rest]) => [key, { image: 'app:1', restart: 'always', ...rest }]);
+  const file = JSON.stringify({ services: Object.fromEntries(entries), volumes: { data: {}, files: {} }, ...top });
+  return { ...stackRequestOf(stackOf({ files: { ...files, 'compose.yaml': file } })), ...fields };
+}
+
 /** A cluster that deploys the stack `shop` from a Compose file, which declares the volumes `data` and `files`. */
 export class ComposeWorld extends OperationWorld {
   /** @param images What the images of some services contain, by their keys. */
@@ -35,15 +47,18 @@ export class ComposeWorld extends OperationWorld {
     this.volumeInputs = { images: new Map(entries), anonymous: [], inventory: { volumes: [], unreachable: [] } };
   }
 
+  /** Returns the plan of a deployment, and commits nothing. */
+  plan(services: Record<string, object>, options: ProjectOptions = {}) {
+    const sent = requestOf(services, options);
+    const accepted = runToCompletion(acceptStackRequest('shop', sent));
+    const inputs = { ...this.context, caller: unrestrictedCaller(), volumes: this.volumeInputs };
+    return planDeployment(this.view, { kind: 'deploy', accepted, sent }, inputs);
+  }
+
   /** Deploys services, which need no image and no restart policy, and returns the messages of the plan. */
-  up(services: Record<string, object>, { files, top, fields, state = 'succeeded' }: ProjectOptions = {}) {
-    const entries = Object.entries(services).map(([key, rest]) => [
-      key,
-      { image: 'app:1', restart: 'always', ...rest },
-    ]);
-    const file = JSON.stringify({ services: Object.fromEntries(entries), volumes: { data: {}, files: {} }, ...top });
-    const { Services = [], ...rest } = stackRequestOf(stackOf({ files: { ...files, 'compose.yaml': file } }));
-    const { questions, omissions, notes } = this.start(Services, { ...rest, ...fields });
+  up(services: Record<string, object>, { state = 'succeeded', ...options }: ProjectOptions = {}) {
+    const { Services = [], ...rest } = requestOf(services, options);
+    const { questions, omissions, notes } = this.start(Services, rest);
     expect(this.finish().State).toBe(state);
     return {
       questions: questions.map(({ message }) => message),

@@ -172,6 +172,7 @@ export const RULES = [
   { name: 'newest-secrets', check: returningSecrets, on: { ...possession, deploy: 'ask', preview: disposable } },
   { name: 'supplied-values', check: droppedValues, on: { ...withoutPlan('refuse'), swarm: asInSwarm } },
 
+  { name: 'project', check: 'revision', on: { ...newFiles, preview: disposable } },
   { name: 'anonymous-volumes', check: 'revision', on: newFiles },
   { name: 'scratch-databases', check: 'revision', on: newFiles },
   { name: 'added-writers', check: 'revision', on: newFiles },

@@ -4,6 +4,7 @@ import { type Finding, findingsAbout } from '../../../../runtime/write-context.t
 import type { PlannedOrigin, RevisionChecks, RevisionRuleName } from '../../../../services/admission/index.ts';
 import type { ServiceChange } from '../../revisions/compare.ts';
 import { emptiedVariables } from '../checkout/emptied-variables.ts';
+import { otherProjectOmissions } from '../checkout/other-project.ts';
 import { dataAtRisk, dataLeftBehind } from '../effects/change-effects.ts';
 import { ipv6Findings } from '../effects/ipv6-clients.ts';
 import { type PlanInputs, type PlanRequest, readImages } from '../inputs.ts';
@@ -45,6 +46,8 @@ function recordedBy(rule: RevisionRuleName) {
 }
 
 export const REVISION_CHECKS: RevisionChecks<RevisionWrite> = {
+  project: ({ proposed, request, changes }) =>
+    request.kind === 'deploy' && request.sent.IsNamedByFolder ? otherProjectOmissions(proposed, changes) : [],
   'anonymous-volumes': recordedBy('anonymous-volumes'),
   'scratch-databases': ({ proposed, inputs }) => scratchDatabaseRefusals(proposed, readImages(inputs)),
   'added-writers': recordedBy('added-writers'),

@@ -14,7 +14,8 @@ function textsOf({ Checkout }: RevisionContent): Record<string, string> {
 
 function recordOf({ Checkout = {}, Inputs }: RevisionContent) {
   // Ignore notes, absolute paths and remotes, which can differ between two checkouts of the same release.
-  const { Notes: _notes, AbsolutePaths: _paths, Repository: _repository, Project: _project, ...record } = Checkout;
+  const { Notes: _notes, AbsolutePaths: _paths, Project: _project, ...rest } = Checkout;
+  const { Repository: _repository, Folder: _folder, ...record } = rest;
   // Later plans must hide a command that now comes from a variable, even if its text has not changed.
   const hiddenFields = Object.entries(Inputs?.VariableFields ?? {}).flatMap(([service, fields]) =>
     Object.keys(fields).map((field) => `${service} ${field}`),
