@@ -82,6 +82,7 @@ export const OMISSION_CODES = [
   'data',
   'file',
   'guard',
+  'image',
   'port',
   'project',
   'protection',

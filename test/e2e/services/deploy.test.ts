@@ -95,7 +95,9 @@ test('adopts, deploys, rolls back and removes a stack, with a true exit status',
     stdout: expect.stringContaining('shop_migrate: task: non-zero exit (3)'),
   });
   expect(failedJob.stdout).toMatch(/\| no such table\n\n.*The stack is back at revision 2/s);
-  const badImage = await deploy({ version: 2, image: 'localhost:1/missing' });
+  const withBadImage = await deployArguments({ version: 2, image: 'localhost:1/missing' });
+  expect(await ruche(...withBadImage)).toMatchObject({ status: 1, stderr: expect.stringContaining('image:shop_web') });
+  const badImage = await ruche(...withBadImage, '--accept', 'image:shop_web');
   expect(badImage).toMatchObject({ status: 1, stdout: expect.stringMatching(/failed: shop_web: .*missing/) });
   expect([await served(), await tasksOf('web')]).toEqual(['1, page 1', web]);
 

@@ -29,7 +29,9 @@ export function examineDatabases(world: World, { proposed, submission }: Deploym
     if (entries === undefined) return [];
     return { service, directory: target, server: entries.includes(UPGRADED_ENTRY) ? NEW_SERVER : OLD_SERVER };
   });
-  return { servers: new Map(changes.map(({ change, server }) => [change.name, server])), found };
+  const unreachable = queries.filter(({ nodeId }) => world.data.reach(nodeId) === undefined);
+  const unread = new Map(unreachable.map(({ service }) => [service, 'its node does not respond']));
+  return { servers: new Map(changes.map(({ change, server }) => [change.name, server])), found, unread };
 }
 
 /** A database with a client is upgraded, and the user later returns to the old version. `trouble` happens in between. */

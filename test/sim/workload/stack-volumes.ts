@@ -18,7 +18,7 @@ import { ANONYMOUS_LEDGER } from './data.ts';
 export function gatherVolumes(world: World, view: View, request: AcceptedRequest): VolumeInputs {
   // The simulated images declare no volumes, so the anonymous ones are those in the specs.
   const images = new Map(
-    request.services.map(({ Spec }) => [Spec.Name ?? '', known({ volumes: [], withChangedFiles: [] })]),
+    request.services.map(({ Spec }) => [Spec.Name ?? '', known({ volumes: [], withChangedFiles: known([]) })]),
   );
   const queries = volumeQueries(view, request, images);
   const anonymous = queries.anonymous.filter((data) =>

@@ -42,7 +42,7 @@ export class ComposeWorld extends OperationWorld {
   constructor(images: Record<string, Partial<ImagePaths>> = {}) {
     super();
     const entries = Object.entries(images).map(
-      ([key, image]) => [`shop_${key}`, known({ volumes: [], withChangedFiles: [], ...image })] as const,
+      ([key, image]) => [`shop_${key}`, known({ volumes: [], withChangedFiles: known([]), ...image })] as const,
     );
     this.volumeInputs = { images: new Map(entries), anonymous: [], inventory: { volumes: [], unreachable: [] } };
   }

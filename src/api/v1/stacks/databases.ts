@@ -1,5 +1,5 @@
 /** Finds out which release of a database has written the data that a changed service is about to open. */
-import { withTimeout } from '../../../base/index.ts';
+import { messageOf, withTimeout } from '../../../base/index.ts';
 import {
   changedDatabases,
   type DatabaseInputs,
@@ -7,20 +7,20 @@ import {
   type DeploymentPlan,
   databaseLabels,
   databaseQueries,
+  type Fact,
   type FoundDatabase,
+  known,
+  unknown,
 } from '../../../control/index.ts';
-import { databaseOf, normalPath, type RecognizedDatabase, type RevisionService } from '../../../model/index.ts';
+import { databaseOf, nameOf, normalPath, type RecognizedDatabase, type RevisionService } from '../../../model/index.ts';
+import type { View } from '../../../store/index.ts';
 import type { ApiPorts } from '../../ports.ts';
 import { requireVolumes } from '../../volumes-port.ts';
 import { readImageVolumes } from './image-volumes.ts';
 
 const NODE_TIMEOUT_MS = 30_000;
 
-/**
- * Reads the data directories of the databases that an authorized plan changes.
- *
- * @throws {RucheError} If a node that is up cannot read a volume.
- */
+/** Reads the data directories of the databases that an authorized plan changes. */
 export async function examineDatabases(
   ports: ApiPorts,
   { view, proposed, submission }: DeploymentPlan,
@@ -37,10 +37,15 @@ export async function examineDatabases(
     servers.set(change.name, server);
     queries.push(...databaseQueries(proposed, change, server));
   }
-  // The rest of the plan deals with data on a node that is down.
-  const reachable = queries.filter(({ nodeId }) => view.get('node', nodeId)?.Status.State === 'ready');
-  const found = await Promise.all(reachable.map((query) => find(ports, query, signal)));
-  return { servers, found: found.flat() };
+  const unread = new Map<string, string>();
+  const read = async (query: DatabaseQuery) => {
+    const fact = await find(ports, view, query, signal);
+    if (fact.state === 'known') return fact.value;
+    unread.set(query.service, fact.cause);
+    return [];
+  };
+  const found = await Promise.all(queries.map(read));
+  return { servers, found: found.flat(), unread };
 }
 
 /** A revision from before version 0.7 has not recorded its databases. */
@@ -51,11 +56,28 @@ async function readServer(ports: ApiPorts, stack: string, service: RevisionServi
   return databaseOf({ Labels: { ...service.Spec.Labels, ...databaseLabels(image.value) } });
 }
 
-async function find(ports: ApiPorts, query: DatabaseQuery, signal: AbortSignal): Promise<FoundDatabase[]> {
+async function find(
+  ports: ApiPorts,
+  view: View,
+  query: DatabaseQuery,
+  signal: AbortSignal,
+): Promise<Fact<FoundDatabase[]>> {
   const { service, nodeId, volume, subpath, paths, target } = query;
+  const node = view.get('node', nodeId);
+  // The rule `unusable-data` says how to go on without a removed node.
+  if (node === undefined) return known([]);
+  const hostname = nameOf('node', node);
+  if (node.Status.State !== 'ready') return unknown(`${hostname} is not ready`);
   const deadline = { timeoutMs: NODE_TIMEOUT_MS, what: `reading the data of ${service}`, signal };
-  const directories = await withTimeout(ports.clock, deadline, (inner) =>
-    requireVolumes(ports).findDatabases(nodeId, { volume, subpath, paths }, inner),
-  );
-  return directories.map(({ path, server }) => ({ service, directory: normalPath(`${target}/${path}`), server }));
+  try {
+    const directories = await withTimeout(ports.clock, deadline, (inner) =>
+      requireVolumes(ports).findDatabases(nodeId, { volume, subpath, paths }, inner),
+    );
+    return known(
+      directories.map(({ path, server }) => ({ service, directory: normalPath(`${target}/${path}`), server })),
+    );
+  } catch (error) {
+    signal.throwIfAborted();
+    return unknown(`${hostname} cannot read it (${messageOf(error)})`);
+  }
 }

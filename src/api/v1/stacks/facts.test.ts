@@ -77,15 +77,22 @@ test.each([
 test('the API applies a plan with an omission only if the request accepts it by name', async () => {
   failing = 'settingsOf';
   const body = request({ Ports: [PORT] });
-  expect((await api.root('POST', `${SHOP}/deploy?dry-run=true`, body)).Omissions).toMatchObject([
-    { Accept: 'port:7000' },
-  ]);
-  await expect(api.root('POST', `${SHOP}/deploy`, { ...body, Accepted: ['port:7001'] })).rejects.toThrow(
-    '--accept port:7000',
-  );
-  expect(await api.root('POST', `${SHOP}/deploy`, { ...body, Accepted: ['port:7000'] })).not.toHaveProperty(
-    'Omissions',
-  );
+  const { Omissions } = await api.root('POST', `${SHOP}/deploy?dry-run=true`, body);
+  expect(Omissions).toMatchObject([{ Accept: 'port:7000' }, { Accept: 'image:shop_cache' }]);
+  const accepting = (port: string) =>
+    api.root('POST', `${SHOP}/deploy`, { ...body, Accepted: [port, 'image:shop_cache'] });
+  await expect(accepting('port:7001')).rejects.toThrow('--accept port:7000');
+  expect(await accepting('port:7000')).not.toHaveProperty('Omissions');
+});
+
+test('an image that cannot be read blocks only the service that would get it, and no rollback', async () => {
+  failing = 'settingsOf';
+  const Image = 'busybox:latest';
+  await expect(deploy(request({ Image }))).rejects.toThrow(/cannot read its image.*--accept image:shop_cache/);
+  await deploy({ ...request({ Image }), Accepted: ['image:shop_cache'] });
+  await deploy(request({ Image, Labels: { team: 'shop' } }));
+  await expect(deploy(request({}))).rejects.toThrow('--accept image:shop_cache');
+  expect(await api.root('POST', `${SHOP}/rollback`, {})).toMatchObject({ Changes: [{ Action: 'update' }] });
 });
 
 test('the API refuses a rollback that would keep all that it changes, instead of reporting a success', async () => {

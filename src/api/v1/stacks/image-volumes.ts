@@ -41,6 +41,8 @@ const MAX_PATHS_PER_IMAGE = 32;
 /** A path becomes the target of a mount, where braces would start a template. */
 const PLAIN_PATH = /^(?=.*[^/.])[^\p{Cc}\p{Cf}{}]{1,1024}$/u;
 
+type ChangedFiles = ImagePaths['withChangedFiles'];
+
 export interface DeclaredVolumes {
   /** By service name. */
   readonly paths: ReadonlyMap<string, Fact<ImagePaths>>;
@@ -49,7 +51,7 @@ export interface DeclaredVolumes {
 
 /** Reads the volumes that the images of a request declare. Its tags must have been resolved. */
 export async function readImageVolumes(
-  { swarm, imageCopies, clock }: ApiPorts,
+  { swarm, images: resolver, imageCopies, clock }: ApiPorts,
   {
     stack,
     services,
@@ -64,22 +66,19 @@ export async function readImageVolumes(
   const warnings: string[] = [];
   const permits = new Semaphore(MAX_CONCURRENT_LOOKUPS);
   const deadline = { what: 'the lookup', timeoutMs: LOOKUP_TIMEOUT_MS, signal };
-  /** Returns the volume paths at which a built image differs from the running one. A failure must not cost a service its volumes. */
-  const compareFiles = async (spec: ServiceSpec, image: string, volumes: readonly string[]) => {
+  /** Finds the volume paths at which a built image differs from the running one. A failure must not cost a service its volumes. */
+  const compareFiles = async (spec: ServiceSpec, image: string, volumes: readonly string[]): Promise<ChangedFiles> => {
     const targets = [...new Set([...seededMounts(spec).map(targetOf), ...anonymousPaths(spec, volumes)])];
-    if (images === undefined || targets.length === 0) return [];
+    if (images === undefined || targets.length === 0) return known([]);
     const earlier = clusterImageOf(liveServices.get(spec.Name ?? ''));
     const limit = { what: 'the comparison', timeoutMs: COMPARISON_TIMEOUT_MS, signal };
     try {
-      return await withTimeout(clock, limit, (inner) =>
-        permits.run(() => images.changedPaths(image, earlier, targets, inner), inner),
-      );
+      const compare = (inner: AbortSignal) =>
+        permits.run(() => images.changedPaths(image, earlier, targets, inner), inner);
+      return known(await withTimeout(clock, limit, compare));
     } catch (error) {
       signal.throwIfAborted();
-      warnings.push(
-        `${spec.Name}: it is unknown whether its volumes hide files of the new image (${messageOf(error)})`,
-      );
-      return [];
+      return unknown(messageOf(error));
     }
   };
   const read = async ({ Spec, Pin, Credentials }: RevisionService) => {
@@ -93,7 +92,8 @@ export async function readImageVolumes(
         `${Name}: ${cause}; if it has a VOLUME, mount a named volume at exactly that path to keep the data`,
       );
     };
-    if (Pin === undefined && isMutableReference(reference)) return warn('the tag is not resolved');
+    const isUnresolved = resolver !== undefined && Pin === undefined && isMutableReference(reference);
+    if (isUnresolved) return warn('the tag is not resolved');
     const image = Pin === undefined ? reference : pinnedReference(reference, Pin, undefined);
     const live = liveServices.get(Name);
     const own = Credentials ?? (live && reusableCredentials(live, Spec));
@@ -112,7 +112,7 @@ export async function readImageVolumes(
       const volumes = declared.map((path) => posix.resolve('/', path));
       // A stack that has never been deployed has no volumes from earlier builds.
       const mayBeHidden = built.has(Name) && Pin?.Source === 'cluster' && view.get('stack', stackId(stack));
-      const withChangedFiles = mayBeHidden ? await compareFiles(Spec, image, volumes) : [];
+      const withChangedFiles = mayBeHidden ? await compareFiles(Spec, image, volumes) : known([]);
       const server = findServer(Spec, settings);
       paths.set(
         Name,

@@ -1,6 +1,6 @@
 /** Finds out what a revision does to the files in the volumes of project directories, before it changes anything. */
 
-import { plural, sanitizeLine, withTimeout } from '../../../base/index.ts';
+import { messageOf, plural, sanitizeLine, withTimeout } from '../../../base/index.ts';
 import type { DeploymentPlan } from '../../../control/index.ts';
 import {
   baseRevision,
@@ -82,8 +82,12 @@ export async function checkProjectFiles(
         warn(`${subject}: the node is not ready, so its files are checked only when a task starts there`);
         continue;
       }
-      const found = await compare(update, record, risks.hasVanished || risks.mayDeleteUntracked);
-      if (found.written + found.deleted === 0) continue;
+      const found = await compare(update, record, risks.hasVanished || risks.mayDeleteUntracked).catch((error) => {
+        // Nothing unknown blocks a rollback. Without a resolution, the node overwrites no file that has changed there.
+        if (!policy.isRollback || signal.aborted) throw error;
+        warn(`${subject}: its files are checked only when a task starts there: ${messageOf(error)}`);
+      });
+      if (found === undefined || found.written + found.deleted === 0) continue;
       const summary = `${subject}: the project has ${plural(found.written, 'new or changed file')} and ${found.deleted} deleted`;
       const concern = reasonToConfirm(risks, policy, found);
       if (concern === undefined) report('note', summary);

@@ -13,7 +13,7 @@ class RehearsingWorld extends ComposeWorld {
     const rehearsal = findRehearsal(plan, true);
     this.rehearsed = rehearsal?.after.map(nameOfService).sort();
     this.isUnprotected = rehearsal && needsUnprotectedData(plan.view, rehearsal);
-    return { servers: new Map(), found: [] };
+    return { servers: new Map(), found: [], unread: new Map() };
   }
 }
 

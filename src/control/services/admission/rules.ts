@@ -173,6 +173,7 @@ export const RULES = [
   { name: 'supplied-values', check: droppedValues, on: { ...withoutPlan('refuse'), swarm: asInSwarm } },
 
   { name: 'project', check: 'revision', on: { ...newFiles, preview: disposable } },
+  { name: 'unread-images', check: 'revision', on: { ...newFiles, preview: disposable } },
   { name: 'anonymous-volumes', check: 'revision', on: newFiles },
   { name: 'scratch-databases', check: 'revision', on: newFiles },
   { name: 'added-writers', check: 'revision', on: newFiles },

@@ -254,7 +254,9 @@ test('the snapshots of two groups are taken side by side, before the release and
 
 test('a recognized database that never becomes ready gets its data back, although another service has data', () => {
   const world = new DataWorld([db('db:1'), app('app:1')]);
-  const images = new Map([['shop_db', known({ volumes: [], withChangedFiles: [], database: 'PostgreSQL' as const })]]);
+  const images = new Map([
+    ['shop_db', known({ volumes: [], withChangedFiles: known([]), database: 'PostgreSQL' as const })],
+  ]);
   world.volumeInputs = { images, anonymous: [], inventory: { volumes: [], unreachable: [] } };
   const notes = world.start([db('unready:1'), app('app:1')]).notes.map(({ message }) => message);
   expect(notes).toContainEqual(expect.stringContaining('that data returns too'));

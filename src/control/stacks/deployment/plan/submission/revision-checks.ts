@@ -26,6 +26,7 @@ import {
   protectionFindings,
 } from '../volumes/protection.ts';
 import { secondWriterFindings } from '../volumes/second-writers.ts';
+import { unreadImageOmissions } from '../volumes/unread-images.ts';
 import { returningCopyQuestions } from '../volumes/written-files.ts';
 
 /** The state before and after a revision. */
@@ -48,6 +49,7 @@ function recordedBy(rule: RevisionRuleName) {
 export const REVISION_CHECKS: RevisionChecks<RevisionWrite> = {
   project: ({ proposed, request, changes }) =>
     request.kind === 'deploy' && request.sent.IsNamedByFolder ? otherProjectOmissions(proposed, changes) : [],
+  'unread-images': ({ changes, inputs }) => unreadImageOmissions(changes, inputs.volumes),
   'anonymous-volumes': recordedBy('anonymous-volumes'),
   'scratch-databases': ({ proposed, inputs }) => scratchDatabaseRefusals(proposed, readImages(inputs)),
   'added-writers': recordedBy('added-writers'),

@@ -18,6 +18,7 @@ type ServiceKeys = { readonly [key: string]: unknown; readonly environment?: Rec
 class DatabaseWorld extends ComposeWorld {
   /** The data directory in the volume, and the server that has written it. */
   data: { readonly path: string; readonly server: string } | undefined;
+  unread = new Map<string, string>();
 
   override examineDatabases({ proposed, submission }: DeploymentPlan) {
     const changes = changedDatabases(proposed, submission.changes).flatMap((change) => {
@@ -29,7 +30,7 @@ class DatabaseWorld extends ComposeWorld {
     const found = changes
       .flatMap((each) => databaseQueries(proposed, each.change, each.server))
       .flatMap(({ service, target }) => (server === undefined ? [] : { service, directory: target + path, server }));
-    return { servers: new Map(changes.map((each) => [each.change.name, each.server])), found };
+    return { servers: new Map(changes.map((each) => [each.change.name, each.server])), found, unread: this.unread };
   }
 
   /** The services for which the next deployments get `--upgrade-data`. */
@@ -45,7 +46,7 @@ class DatabaseWorld extends ComposeWorld {
     const isVersioned = database === 'PostgreSQL' && Number(databaseVersion) >= 18;
     const volume = database === 'PostgreSQL' ? (isVersioned ? HOME : OLD_PATH) : '/var/lib/mysql';
     const dataDirectory = db.environment?.PGDATA ?? (isVersioned ? `${HOME}/${databaseVersion}/docker` : volume);
-    const image = { volumes: [volume], withChangedFiles: [], database, databaseVersion, dataDirectory };
+    const image = { volumes: [volume], withChangedFiles: known([]), database, databaseVersion, dataDirectory };
     this.volumeInputs = {
       ...(this.volumeInputs ?? expect.unreachable()),
       images: new Map([[`shop_${key}`, known(image)]]),
@@ -214,4 +215,15 @@ test('a renamed service is compared with the data that it takes over', () => {
   expect(() => world.release('PostgreSQL 15', {}, 'pg')).toThrow('cannot open the data of PostgreSQL 17');
   expect(() => world.release('PostgreSQL 18', {}, 'pg')).toThrow('cannot open the data of PostgreSQL 17');
   expect(world.release('PostgreSQL 17', {}, 'pg').questions).toEqual([]);
+});
+
+test('data that cannot be read blocks another release of its server, but no other change and no rollback', () => {
+  const world = new DatabaseWorld();
+  world.release('MariaDB 11.4');
+  world.unread.set('shop_db', 'host1 is not ready');
+  expect(() => world.release('MariaDB 11.8')).toThrow('can open its data, because host1 is not ready');
+  world.release('MariaDB 11.4', { environment: { TZ: 'UTC' } });
+  world.up({ other: {} });
+  const { warnings } = world.startRollback();
+  expect(warnings.map(({ message }) => message)).toContainEqual(expect.stringContaining('host1 is not ready'));
 });

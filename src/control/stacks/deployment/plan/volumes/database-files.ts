@@ -29,7 +29,7 @@ import {
 } from '../../../../../model/index.ts';
 import type { View } from '../../../../../store/index.ts';
 import { isKnownToRun, isOutdated } from '../../../../replicas/tasks/index.ts';
-import { type Finding, finding } from '../../../../runtime/write-context.ts';
+import { type Finding, finding, warning } from '../../../../runtime/write-context.ts';
 import { implicitMounts, locateReplica, mountsOf, targetOf } from '../../../../volumes/records/index.ts';
 import type { ServiceChange } from '../../revisions/compare.ts';
 import type { ProposedRevision } from '../proposed-revision.ts';
@@ -64,6 +64,8 @@ export interface DatabaseInputs {
   /** The server in the new image of each service that `changedDatabases` has returned, by the service's name. */
   readonly servers: ReadonlyMap<string, RecognizedDatabase>;
   readonly found: readonly FoundDatabase[];
+  /** The services whose data could not be read, each with the cause. `found` may lack any of their directories. */
+  readonly unread: ReadonlyMap<string, string>;
 }
 
 /** A change that starts a task with the revision's spec. */
@@ -172,18 +174,27 @@ export function planDatabases(
   requested: readonly string[] = [],
 ): { readonly upgrades: readonly DataUpgrade[]; readonly findings: readonly Finding[] } {
   if (inputs === undefined) return { upgrades: [], findings: [] };
-  const { servers, found } = inputs;
+  const { servers, found, unread } = inputs;
   const outcomes = changedDatabases(proposed, changes).flatMap((change) => {
     const server = servers.get(change.name);
     if (server === undefined) return [];
+    const cause = unread.get(change.name);
     const own = found.filter(({ service }) => service === change.name);
     const subject = { ...change, proposed, server, isRequested: requested.includes(change.name) };
-    return compareWithData(subject, own, openedData(proposed.view, change, server));
+    const outcome = compareWithData(subject, own, openedData(proposed.view, change, server));
+    return cause === undefined ? outcome : { findings: [...outcome.findings, describeUnread(subject, cause)] };
   });
   const upgrades = outcomes.flatMap(({ upgrade }) => upgrade ?? []);
   const findings = outcomes.flatMap((outcome) => outcome.findings);
   const unused = requested.filter((name) => !findings.some(({ subject }) => subject === name));
   return { upgrades, findings: [...findings, ...unused.map((name) => explainUnused(proposed, name))] };
+}
+
+/** A server can damage the data of another release, so a deployment waits until it is known. Nothing unknown blocks a rollback. */
+function describeUnread({ name, server, proposed }: Subject, cause: string): Finding {
+  const doubt = `it is unknown whether ${formatServer(server)} can open its data, because ${cause}`;
+  if (proposed.origin === 'rollback') return warning('data-at-risk', name, `${name}: ${doubt}`);
+  return refuse(name, `${doubt}; wait for that node, or leave its image and its volume as they are`);
 }
 
 function explainUnused({ content, kept }: ProposedRevision, name: string): Finding {

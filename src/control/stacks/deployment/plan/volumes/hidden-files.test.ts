@@ -9,7 +9,7 @@ const anonymous: Mount = { Type: 'volume', Target: '/static' };
 /** Releases an image with other files in `/static`, and returns the questions about them. */
 function release(before: readonly Mount[], after: readonly Mount[]): string[] {
   const world = new StackWorld();
-  const images = new Map([['shop_web', known({ volumes: [], withChangedFiles: ['/static'] })]]);
+  const images = new Map([['shop_web', known({ volumes: [], withChangedFiles: known(['/static']) })]]);
   world.volumeInputs = { images, anonymous: [], inventory: { volumes: [], unreachable: [] } };
   world.deploy([service('web', 'web:1', { container: { Mounts: [...before] } })]);
   const { questions } = world.start([service('web', 'web:2', { container: { Mounts: [...after] } })]);

@@ -27,10 +27,14 @@ export function hiddenFileQuestions(
     [...view.find('volumeRecord', 'volume', dataNameOf(mount))].some((record) => mayHaveData(view, record));
   const questions = content.Services.flatMap(({ Spec }) => {
     const name = nameOfSpec(Spec);
-    const changed = images?.get(name)?.withChangedFiles ?? [];
-    const hiding = seededMounts(Spec).filter(
-      (mount) => mount.Source && changed.includes(targetOf(mount)) && isFilled(mount),
-    );
+    const changed = images?.get(name)?.withChangedFiles;
+    const filled = seededMounts(Spec).filter((mount) => mount.Source && isFilled(mount));
+    if (changed === undefined || filled.length === 0) return [];
+    if (changed.state === 'unknown') {
+      const message = `${name}: it is unknown whether its volumes hide files of the new image (${changed.cause})`;
+      return finding('question', 'hidden-files', name, message);
+    }
+    const hiding = filled.filter((mount) => changed.value.includes(targetOf(mount)));
     return hiding.map((mount) => {
       const path = targetOf(mount);
       const remedy = implicitMounts(Spec).includes(mount)

@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
 import { job, type RequestedService, StackWorld, service } from '../../../../../../test/support/control/stack-world.ts';
+import { known } from '../../../../runtime/fact.ts';
 import { runToCompletion } from '../../../../runtime/steps.ts';
 import { serviceRollback, serviceUpdate } from '../../../../services/writes/index.ts';
 import { implicitMounts } from '../../../../volumes/records/index.ts';
@@ -8,7 +9,7 @@ import { acceptStackRequest } from '../request/accept-request.ts';
 import { type ImagePaths, nameImplicitVolumes } from './implicit-volumes.ts';
 
 const NAME = 'shop_db.var-lib-db';
-const declared: ImagePaths = { volumes: ['/var/lib/db'], withChangedFiles: [] };
+const declared: ImagePaths = { volumes: ['/var/lib/db'], withChangedFiles: known([]) };
 
 /** Plans services whose images all have the given paths, or cannot be read. */
 function plan(world: StackWorld, Services: RequestedService[], image: ImagePaths | 'unreadable' = declared) {
@@ -59,7 +60,7 @@ test.each([
   ['a job', job('db', 'db:1'), '/data'],
   ['temporary files', service('db', 'db:1'), '/var/cache/app'],
 ])('names scratch space in the plan: %s', (reason, requested, path) => {
-  const result = plan(new StackWorld(), [requested], { volumes: [path], withChangedFiles: [] });
+  const result = plan(new StackWorld(), [requested], { volumes: [path], withChangedFiles: known([]) });
   expect(result).toMatchObject({ names: [], warnings: [expect.stringContaining(reason)] });
 });
 
@@ -67,7 +68,7 @@ test.each([
   ['global', { Global: {} }],
   ['several replicas', { Replicated: { Replicas: 2 } }],
 ])('refuses an anonymous volume until the file calls it scratch space: %s', (reason, Mode) => {
-  const image = { volumes: ['/data', '/uploads', '/tmp', '/cache'], withChangedFiles: [] };
+  const image = { volumes: ['/data', '/uploads', '/tmp', '/cache'], withChangedFiles: known([]) };
   const planWith = (ignored: string) =>
     plan(new StackWorld(), [service('db', 'db:1', { Mode, Labels: { 'ruche.volume.ignore': ignored } })], image);
   const [refusal, ...others] = planWith('/cache').refusals;
@@ -78,7 +79,7 @@ test.each([
 });
 
 test('keeps a path at which a built image has files, also if it has been anonymous so far', () => {
-  const seeded = { ...declared, withChangedFiles: declared.volumes };
+  const seeded = { ...declared, withChangedFiles: known(declared.volumes) };
   const world = new StackWorld();
   expect(plan(world, [service('db', 'db:1')], seeded)).toMatchObject({ names: [NAME], findings: [] });
   world.deploy([service('db', 'db:1')]);

@@ -29,6 +29,7 @@ import {
 import type { View } from '../../../../../store/index.ts';
 import { controlError } from '../../../../errors.ts';
 import { newestOf } from '../../../../replicas/tasks/index.ts';
+import type { Fact } from '../../../../runtime/fact.ts';
 import { type Finding, finding, refusal, warning } from '../../../../runtime/write-context.ts';
 import {
   effectiveSpec,
@@ -52,7 +53,7 @@ const SERVER_VOLUMES = ['/var/lib/postgresql', '/var/lib/postgresql/data', '/var
 export interface ImagePaths {
   readonly volumes: readonly string[];
   /** The paths of volumes, named or not, at which an image that the project builds has other files than the running one. */
-  readonly withChangedFiles: readonly string[];
+  readonly withChangedFiles: Fact<readonly string[]>;
   /** The database whose server the service starts. */
   readonly database?: DatabaseName | undefined;
   readonly databaseVersion?: string | undefined;
