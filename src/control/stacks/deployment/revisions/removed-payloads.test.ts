@@ -144,3 +144,15 @@ test('a stack without volumes goes to the trash with its secret', () => {
   expect(world.rollBack(1).State).toBe('succeeded');
   expect(contentInService(world, 'shop_pw')).toBe('only copy');
 });
+
+test('the removals of one stack push only its own secrets out of the trash', () => {
+  const world = new ComposeWorld();
+  create(world, 'key', 'only copy');
+  remove(world, 'key');
+  for (let number = 0; number <= 1_000; number++) {
+    create(world, 'shop_token', `token ${number}`, Labels);
+    remove(world, 'shop_token');
+  }
+  const contents = removedContents(world);
+  expect([contents.length, contents.includes('only copy'), contents.includes('token 0')]).toEqual([1_001, true, false]);
+});

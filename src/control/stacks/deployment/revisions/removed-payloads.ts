@@ -25,7 +25,10 @@ import { payloadCreation, payloadRemoval } from '../../../services/writes/index.
 import { expiryOf } from '../../../volumes/records/index.ts';
 import { contentOf, stackOfSpec } from './lookup.ts';
 
-/** Some tools create and remove secrets all day. Beyond this number, the oldest one leaves the trash early. */
+/**
+ * Some tools create and remove secrets all day. Beyond this number, the oldest one of the same stack leaves the trash early.
+ * A limit for the whole cluster would let the operator of one stack destroy the keys of another.
+ */
 const MAX_TRASHED_PAYLOADS = 1_000;
 
 /** An object with at most this many characters of data can share a transaction with any other. */
@@ -86,7 +89,8 @@ function trashing(view: View, Kind: PayloadKind, payload: Payload, now: Instant)
     Spec,
     Internal: { Revision: 0, Item },
   };
-  const others = view.count('trashedObject') < MAX_TRASHED_PAYLOADS ? [] : trashedPayloads(view);
+  const all = view.count('trashedObject') < MAX_TRASHED_PAYLOADS ? [] : trashedPayloads(view);
+  const others = all.filter((each) => stackOfSpec(each.payload.Spec) === stackOfSpec(payload.Spec));
   const oldest = others.length < MAX_TRASHED_PAYLOADS ? undefined : others[0]?.trashed;
   const expired: Change[] = oldest === undefined ? [] : [{ kind: 'remove', table: 'trashedObject', id: oldest.ID }];
   return { preconditions: [], changes: [{ kind: 'put', table: 'trashedObject', object }, ...expired] };
