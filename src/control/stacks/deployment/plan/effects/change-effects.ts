@@ -310,7 +310,7 @@ export function manualChanges(view: View, stack: StoredStack): ManualChange[] {
   const { Number: latest, State } = latestRecord(stack);
   const isComplete = State === 'succeeded' || State === 'rolled-back';
   const numbers = [stack.Current, isComplete ? undefined : latest].filter((number) => number !== undefined);
-  const revisions = numbers.map((number) => declaredServices(contentOf(view, stack, number)));
+  const revisions = numbers.map((number) => expectedServices(view, stack, number));
   if (revisions.length === 0) return [];
   const liveServices = servicesOfStack(view, stack.Spec.Name);
   const names = new Set([...revisions.flatMap((services) => [...services.keys()]), ...liveServices.keys()]);
@@ -322,4 +322,12 @@ export function manualChanges(view: View, stack: StoredStack): ManualChange[] {
     const isExpected = live === undefined ? mayBeAbsent : versions.some((each) => each && matches(live, each));
     return isExpected ? [] : { name, live, recorded: versions.find((each) => each !== undefined) };
   });
+}
+
+/** A change of variables only passes manual changes on. What a rollback keeps was its own decision, and is none. */
+function expectedServices(view: View, stack: StoredStack, number: number): Map<string, RevisionService> {
+  const content = contentOf(view, stack, number);
+  const isRollback = stack.History.some((record) => record.Number === number && record.Origin === 'rollback');
+  if (!isRollback) return declaredServices(content);
+  return new Map(content.Services.map((service) => [nameOfSpec(service.Spec), service]));
 }

@@ -8,6 +8,8 @@ import {
   type ServiceSpec,
   servedRoutes,
 } from '../../../../../model/index.ts';
+import { contentOf } from '../../revisions/lookup.ts';
+import { manualChanges } from '../effects/change-effects.ts';
 
 const ALLOW = '192.0.2.0/24';
 
@@ -196,4 +198,14 @@ test('a rollback keeps the newest content of a secret, and a deployment asks bef
   expect(content()).toBe('leaked');
   deploy('third', 'newest');
   expect(deploy('third', 'leaked').omissions).toEqual(['secret:shop_key']);
+});
+
+test('what a rollback keeps is not taken for the change of another command', () => {
+  const world = cluster();
+  const fields = { Checkout: { Project: { Texts: { 'compose.yaml': '' } } } };
+  world.up({ web: labeled(route()) }, { fields });
+  world.up({ web: labeled(route({ allow: ALLOW }), { image: 'app:2' }) }, { fields });
+  world.rollBack(1);
+  expect(Object.keys(contentOf(world.view, world.stack, 3).Inputs?.DeclaredSpecs ?? {})).toEqual(['shop_web']);
+  expect(manualChanges(world.view, world.stack)).toEqual([]);
 });
