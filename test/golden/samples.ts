@@ -237,6 +237,7 @@ export const objects: { readonly [T in WritableTable]: WithFullInternal<Tables[T
       Data: 'c2VjcmV0',
       VersionOf: 'password',
       IsHidden: true,
+      EarlierContents: ['fedcba9876543210'],
       Rotation: { Of: 'password', Replaces: ['old'], RetiredContents: ['0123456789abcdef'] },
     },
   },
@@ -248,6 +249,7 @@ export const objects: { readonly [T in WritableTable]: WithFullInternal<Tables[T
       Revision: 1,
       VersionOf: 'site',
       IsHidden: true,
+      EarlierContents: ['fedcba9876543210'],
       Rotation: {
         Of: 'site',
         Replaces: ['old'],

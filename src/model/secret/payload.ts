@@ -19,6 +19,8 @@ export interface PayloadInternal extends InternalMeta {
    * deployment or a rollback of that stack uses it again.
    */
   readonly IsHidden?: true;
+  /** A short digest of the last contents before this version. Their own versions end with the revisions that name them. */
+  readonly EarlierContents?: readonly string[];
 }
 
 /** Marks a version that a rotation has created. Stacks use it wherever they name a version that it replaces. */

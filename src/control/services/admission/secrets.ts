@@ -1,8 +1,8 @@
 /** A secret has one name and one current value. Its versions are objects of their own, so a spec can name an outdated one. */
-import { type PayloadKind, payloadOf, type Secret, type ServiceSpec, STACK_LABEL } from '../../../model/index.ts';
+import { type PayloadKind, type Secret, type ServiceSpec, STACK_LABEL } from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import {
-  contentDigest,
+  digestOf,
   isReplaced,
   type Payload,
   payloadsOf,
@@ -11,6 +11,7 @@ import {
   successorOf,
 } from '../rotated/index.ts';
 import { type ProposedWrite, stackAround, type Violation } from './rule.ts';
+import { succeededContents } from './stack-state.ts';
 
 /** Finds the secrets and configs with a content that a rotation has replaced. */
 export function undoneRotations(write: ProposedWrite): Violation[] {
@@ -37,7 +38,7 @@ export function returningSecrets(write: ProposedWrite): Violation[] {
     const name = secret.Internal.VersionOf;
     const versions = inUse.filter(({ Internal }) => name !== undefined && Internal.VersionOf === name);
     const newest = versions.toSorted((a, b) => createdAt(a) - createdAt(b)).at(-1);
-    if (newest === undefined || createdAt(newest) <= createdAt(secret)) return [];
+    if (newest === undefined || newest.ID === secret.ID || !wasReplaced(view, secret, newest)) return [];
     // `specToRestore` lets a service return from a rotation with which it cannot run.
     if (origin === 'docker-rollback' && newest.Internal.Rotation !== undefined) return [];
     return {
@@ -52,6 +53,16 @@ export function returningSecrets(write: ProposedWrite): Violation[] {
 }
 
 const createdAt = ({ CreatedAt }: Secret) => Date.parse(CreatedAt);
+
+/**
+ * A later version can be outdated too: its content may have had an earlier version, or the user may have returned from it.
+ * The content of a failed deployment has replaced nothing, so it can be tried again.
+ */
+function wasReplaced(view: View, secret: Secret, current: Secret): boolean {
+  if (createdAt(secret) < createdAt(current) || current.Internal.EarlierContents?.includes(digestOf(secret)))
+    return true;
+  return succeededContents(view, secret.Spec).some(({ Payloads }) => Payloads.some(({ ID }) => ID === secret.ID));
+}
 
 /** A version that the service still has is no return, even if a rotation has failed to update the service. */
 function addedPayloads({ view, live, spec }: ProposedWrite) {
@@ -77,6 +88,5 @@ function successorOfContent(view: View, kind: PayloadKind, id: string): Payload 
     ({ ID, Internal }) => Internal.Rotation?.Replaces.length && !isReplaced(view, kind, ID),
   );
   if (current === undefined) return undefined;
-  const { Data, IsTemplate } = payloadOf(payload);
-  return current.Internal.Rotation?.RetiredContents.includes(contentDigest(Data, IsTemplate)) ? current : undefined;
+  return current.Internal.Rotation?.RetiredContents.includes(digestOf(payload)) ? current : undefined;
 }

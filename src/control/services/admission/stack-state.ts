@@ -17,3 +17,12 @@ export function runningContent(view: View, { Labels }: ServiceSpec): RevisionCon
   if (stack === undefined || number === undefined) return undefined;
   return view.get('stackRevision', stackRevisionId(stack.Spec.Name, number))?.Internal.Content;
 }
+
+/** Returns the revisions that have succeeded in the stack of an object. */
+export function succeededContents(view: View, { Labels }: Pick<ServiceSpec, 'Labels'>): RevisionContent[] {
+  const name = Labels?.[STACK_LABEL] ?? '';
+  const succeeded = view.get('stack', stackId(name))?.History.filter(({ State }) => State === 'succeeded') ?? [];
+  return succeeded.flatMap(
+    (record) => view.get('stackRevision', stackRevisionId(name, record.Number))?.Internal.Content ?? [],
+  );
+}

@@ -5,6 +5,7 @@ import {
   type ContainerSpec,
   configReferences,
   type PayloadKind,
+  payloadOf,
   type RevisionContent,
   type RevisionPayload,
   routeSecretNames,
@@ -40,6 +41,11 @@ export function isReplaced(view: View, kind: PayloadKind, id: string): boolean {
  */
 export function contentDigest(data: string, isTemplate: boolean): string {
   return fnv1a64(`${isTemplate} ${data}`);
+}
+
+export function digestOf(payload: Payload): string {
+  const { Data, IsTemplate } = payloadOf(payload);
+  return contentDigest(Data, IsTemplate);
 }
 
 /** Returns a revision with the successors of the secrets and configs that have been rotated since it was stored. */

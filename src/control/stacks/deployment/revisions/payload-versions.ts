@@ -7,11 +7,14 @@ import { type ConfigSpec, equalCanonical, type PayloadKind, payloadOf } from '..
 import type { Change, Transaction, View } from '../../../../store/index.ts';
 import type { WriteContext } from '../../../runtime/write-context.ts';
 import { unchanged } from '../../../runtime/writes.ts';
-import { contentDigest, isReplaced, type Payload } from '../../../services/rotated/index.ts';
+import { contentDigest, digestOf, isReplaced, type Payload } from '../../../services/rotated/index.ts';
 import { payloadCreation } from '../../../services/writes/index.ts';
 
 /** The longest name of a secret or config. */
 const MAX_NAME_LENGTH = 64;
+
+/** A secret remembers this many earlier contents, so that a pipeline which replaces it in every run does not grow it forever. */
+const MAX_EARLIER_CONTENTS = 100;
 
 /** The version of a secret or config that has the requested content, and the write that it needs, if any. */
 export interface PayloadVersion {
@@ -65,12 +68,20 @@ export function chooseVersion(
     const Name = nextVersionName(view, kind, VersionOf, versions);
     const { preconditions, changes } = payloadCreation(view, kind, { ...spec, Name }, context).transaction;
     const [{ object }] = changes as readonly [Change & { readonly object: Payload }]; // A creation is one put.
-    return managed(kind, object, spec, preconditions);
+    return managed(kind, kind === 'secret' ? withEarlierContents(object, versions) : object, spec, preconditions);
   }
   const notice = identical === undefined ? ({ overridesFile: true } as const) : {};
   const isManaged = stored.Internal.VersionOf === VersionOf && equalCanonical(stored.Spec.Labels, spec.Labels);
   if (isManaged && !stored.Internal.IsHidden) return { object: stored, ...notice };
   return { ...managed(kind, stored, spec, [unchanged(kind, stored)]), ...notice };
+}
+
+function withEarlierContents(created: Payload, versions: readonly Payload[]): Payload {
+  const oldestFirst = versions.toSorted((a, b) => Date.parse(a.CreatedAt) - Date.parse(b.CreatedAt));
+  const digests = oldestFirst.flatMap((version) => [...(version.Internal.EarlierContents ?? []), digestOf(version)]);
+  const EarlierContents = [...new Set(digests)].slice(-MAX_EARLIER_CONTENTS);
+  if (EarlierContents.length === 0) return created;
+  return { ...created, Internal: { ...created.Internal, EarlierContents } } as Payload; // The copy keeps the type of `created`.
 }
 
 function managed(

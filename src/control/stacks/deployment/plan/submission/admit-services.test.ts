@@ -209,3 +209,30 @@ test('what a rollback keeps is not taken for the change of another command', () 
   expect(Object.keys(contentOf(world.view, world.stack, 3).Inputs?.DeclaredSpecs ?? {})).toEqual(['shop_web']);
   expect(manualChanges(world.view, world.stack)).toEqual([]);
 });
+
+describe('a replaced content of a secret', () => {
+  const top = { secrets: { key: { file: './key' } } };
+  const release = (world: ComposeWorld, key: string, web = {}, state: 'succeeded' | 'rolled-back' = 'succeeded') =>
+    world.up({ web: { secrets: ['key'], ...web } }, { top, files: { key }, state }).omissions;
+
+  test('needs an answer each time that it returns', () => {
+    const world = cluster();
+    const asked = ['A', 'B', 'A', 'B', 'C'].map((key) => release(world, key).length);
+    expect(asked).toEqual([0, 0, 1, 1, 0]);
+  });
+
+  test('needs an answer after its version has ended with its revision', () => {
+    const world = cluster();
+    release(world, 'A');
+    for (let number = 0; number < 12; number++) release(world, 'B', { image: `app:${number}` });
+    expect(world.view.count('secret')).toBe(1);
+    expect(release(world, 'A')).toEqual(['secret:shop_key']);
+  });
+
+  test('is not what a failed deployment has tried', () => {
+    const world = cluster();
+    release(world, 'A');
+    release(world, 'B', { image: 'crash:1' }, 'rolled-back');
+    expect(release(world, 'B')).toEqual([]);
+  });
+});
