@@ -27,7 +27,7 @@ export interface CheckoutFlags {
 }
 
 /** What a checkout says about itself. A deployment without one passes the deployed values on. */
-type OriginRecord = Pick<CheckoutRecord, 'ComposeFiles' | 'Repository' | 'Rehearses'>;
+type OriginRecord = Pick<CheckoutRecord, 'ComposeFiles' | 'Repository' | 'Folder' | 'Rehearses'>;
 
 type DirectoryRecord = NonNullable<CheckoutRecord['Directories']>[string];
 
@@ -92,8 +92,8 @@ export abstract class ProjectInputs {
       ...deployed,
       ...(deployed.Record && { Record: withVariableFiles(deployed.Record, isCanonical) }),
     };
-    const { ComposeFiles = [], Repository = {}, Rehearses = false } = deployed.Record ?? {};
-    this.origin = { ComposeFiles, Repository, Rehearses };
+    const { ComposeFiles = [], Repository = {}, Folder = {}, Rehearses = false } = deployed.Record ?? {};
+    this.origin = { ComposeFiles, Repository, Folder, Rehearses };
     this.#removals = (flags.removeUntracked ?? []).map((path) => this.absolute(path));
   }
 
@@ -171,6 +171,7 @@ export abstract class ProjectInputs {
       ShellVariables: [...this.shellVariables].sort(),
       ComposeFiles: this.origin.ComposeFiles ?? [],
       Repository: this.origin.Repository ?? {},
+      Folder: this.origin.Folder ?? {},
       PayloadFiles: { ...earlier?.PayloadFiles, ...Object.fromEntries(this.payloadFiles) },
       Directories: { ...earlier?.Directories, ...Object.fromEntries(this.directories) },
       Builds: { ...earlier?.Builds, ...Object.fromEntries(this.builds) },

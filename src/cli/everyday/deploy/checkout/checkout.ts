@@ -1,11 +1,11 @@
 /** Compares a checkout with the running release. See docs/design/checkouts.md. */
 
-import { existsSync, type Stats, statSync } from 'node:fs';
+import { existsSync, realpathSync, type Stats, statSync } from 'node:fs';
 import { relative, sep } from 'node:path';
 import { formatList, messageOf, RucheError } from '../../../../base/index.ts';
 import { type CheckoutFlags, ProjectInputs, type ProjectLocation } from '../../../../compose/index.ts';
 import { type DeployedCheckout, describeSource, type Plan } from '../../../../contract/index.ts';
-import type { CheckoutRepository, RevisionSource, StackRequest } from '../../../../model/index.ts';
+import type { RevisionSource, StackRequest } from '../../../../model/index.ts';
 import { ExecError } from '../../../../os/index.ts';
 import { findInclusion, type Inclusion, identifyRepository } from './history.ts';
 import { Repository, resolveLinks } from './repository.ts';
@@ -43,6 +43,8 @@ export class Checkout extends ProjectInputs {
     this.repository = repository;
     this.#isNamedByDirectory = isNamedByDirectory;
     this.#typicalFile = statSync(existsSync(composeFile) ? composeFile : directory);
+    // The repository is unknown until `readSource` has identified it.
+    this.origin = { ...this.origin, Repository: {}, Folder: identifyFolder(directory) };
   }
 
   static async open(
@@ -51,9 +53,7 @@ export class Checkout extends ProjectInputs {
     flags: CheckoutFlags = {},
   ): Promise<Checkout> {
     try {
-      const checkout = new Checkout(location, deployed, await Repository.open(location.directory), flags);
-      if (checkout.repository === undefined) checkout.#compareOrigin({}, true);
-      return checkout;
+      return new Checkout(location, deployed, await Repository.open(location.directory), flags);
     } catch (error) {
       if (!(error instanceof ExecError || error instanceof RucheError)) throw error;
       const checkout = new Checkout(location, deployed, undefined, flags);
@@ -80,35 +80,18 @@ export class Checkout extends ProjectInputs {
 
   async #compareHistory({ root }: Repository): Promise<void> {
     const { Source: running, Record: { Repository: earlier = {} } = {} } = this.deployed;
-    const [{ isOther, ...identity }, inclusion] = await Promise.all([
+    const [identity, inclusion] = await Promise.all([
       identifyRepository(root, earlier, running?.Commit),
       running?.Commit && this.#isOtherCommit() ? findInclusion(root, running.Commit) : ('included' as const),
     ]);
     const Path = relative(root, resolveLinks(this.directory)).replaceAll(sep, '/') || '.';
-    this.#compareOrigin({ ...identity, Path }, isOther);
+    this.origin = { ...this.origin, Repository: { ...identity, Path } };
     this.#inclusion = inclusion;
     if (inclusion === 'left-out' && running?.Commit)
       this.missingInputs.set(
         `commit:${running.Commit.slice(0, SHORT_COMMIT_CHARACTERS)}`,
         `this checkout leaves out the running commit ${describeSource(running)}, so it undoes that release`,
       );
-  }
-
-  /**
-   * Records where the project is, and asks if the stack was deployed from another project in a folder of the same name.
-   *
-   * @param own It is empty for a project that is in no repository.
-   */
-  #compareOrigin(own: CheckoutRepository, isOtherRepository: boolean): void {
-    if (this.isPreview) return;
-    const { Path, Remotes: [remote] = [] } = this.deployed.Record?.Repository ?? {};
-    this.origin = { ...this.origin, Repository: own };
-    if (!this.#isNamedByDirectory || Path === undefined || (!isOtherRepository && Path === own.Path)) return;
-
-    const repository = own.Path === undefined ? 'a Git repository' : 'another repository';
-    const source = isOtherRepository ? `${repository}${remote ? ` (${remote})` : ''}` : `the folder ${Path}`;
-    const message = `the stack ${this.stack} was deployed from ${source}, and this project would replace it and get its data; for a stack of its own, add a top-level "name" to the Compose file`;
-    this.omissions.set(`project:${this.stack}`, message);
   }
 
   /** Marks the commit as modified if the checkout has changed since `readSource`, because a build may have read the change. */
@@ -148,7 +131,8 @@ export class Checkout extends ProjectInputs {
   }
 
   override requestFields(...options: Parameters<ProjectInputs['requestFields']>): StackRequest {
-    return { ...super.requestFields(...options), ...(this.#source && { Source: this.#source }) };
+    const fields = { ...super.requestFields(...options), IsNamedByFolder: this.#isNamedByDirectory };
+    return this.#source === undefined ? fields : { ...fields, Source: this.#source };
   }
 
   /** Returns the lines that a plan gets about this checkout. They name files and variables, but have no content. */
@@ -171,4 +155,11 @@ export class Checkout extends ProjectInputs {
       notes.push(`This replaces the commit ${describeSource(running)}, which this clone cannot compare with its own.`);
     return { notes, warnings, risks: this.risksOf(plan) };
   }
+}
+
+function identifyFolder(directory: string): { readonly Path: string; readonly ID?: string } {
+  const Path = realpathSync(directory);
+  const { ino, birthtimeNs } = statSync(Path, { bigint: true });
+  // A file system reuses the number of a deleted inode, so that number alone identifies nothing.
+  return birthtimeNs === 0n ? { Path } : { Path, ID: `${ino}:${birthtimeNs}` };
 }

@@ -34,10 +34,12 @@ test('a shallow clone is compared by its remotes, and forgets no root', async ()
     await git(`shallow-${name}`, 'remote', 'set-url', 'origin', `https://git.example.com/${name}`);
   }
   const deployed = await identifyRepository(at('shop'), {}, undefined);
-  expect(deployed).toEqual({ isOther: false, Roots: [expect.any(String)], Remotes: ['git.example.com/shop'] });
+  expect(deployed).toEqual({ Roots: [expect.any(String)], Remotes: ['git.example.com/shop'] });
   expect(await identifyRepository(at('shallow-shop'), deployed, undefined)).toEqual(deployed);
-  for (const name of ['blog', 'shallow-blog'])
-    expect(await identifyRepository(at(name), deployed, undefined)).toMatchObject({ isOther: true });
+  for (const name of ['blog', 'shallow-blog']) {
+    const { Roots, Remotes } = await identifyRepository(at(name), deployed, undefined);
+    expect([Roots.includes(deployed.Roots[0] ?? ''), Remotes]).toEqual([false, ['git.example.com/blog']]);
+  }
 });
 
 test('another commit with the same subject does not prove that a checkout has the running one', async () => {

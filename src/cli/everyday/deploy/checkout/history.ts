@@ -47,8 +47,8 @@ function blobsOf(output: string): Set<string> {
 }
 
 /**
- * Identifies the repository of a checkout, and compares it with the deployed one. If they are the same, the result has
- * what either of them knows, so that a shallow clone forgets nothing.
+ * Identifies the repository of a checkout. Unless Git shows that the deployed one is another, the result has what either
+ * of them knows. A shallow clone then forgets nothing, and admission finds an identifier that both have.
  *
  * @param running The commit of the running release.
  */
@@ -56,7 +56,7 @@ export async function identifyRepository(
   root: string,
   { Roots: earlierRoots = [], Remotes: earlierRemotes = [] }: CheckoutRepository,
   running: string | undefined,
-): Promise<{ readonly isOther: boolean; readonly Roots: string[]; readonly Remotes: string[] }> {
+): Promise<{ readonly Roots: string[]; readonly Remotes: string[] }> {
   const Remotes = (await readRemotes(root)).flatMap((url) => remoteName(url) ?? []);
   const hasRunning = running !== undefined && (await hasCommit(root, running));
   // Finding the roots reads the whole history.
@@ -73,7 +73,7 @@ export async function identifyRepository(
   const isOther = !hasRunning && comparable.length > 0 && !hasMatch;
   const merge = (own: readonly string[], earlier: readonly string[]) =>
     [...new Set(isOther ? own : [...own, ...earlier])].slice(0, MAX_IDENTIFIERS).sort();
-  return { isOther, Roots: merge(Roots, earlierRoots), Remotes: merge(Remotes, earlierRemotes) };
+  return { Roots: merge(Roots, earlierRoots), Remotes: merge(Remotes, earlierRemotes) };
 }
 
 /** Returns the same name for the HTTPS and the SSH address of a repository. A local path names none. */

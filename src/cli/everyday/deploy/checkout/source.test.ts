@@ -1,6 +1,6 @@
 // @slow
 
-import { mkdtempSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, realpathSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
@@ -28,20 +28,21 @@ test.each(['nothing', 'an edit', 'a commit'])('records the source after %s durin
   expect(checkout.warnings.size).toBe(isChanged ? 1 : 0);
 });
 
-test.each([
-  { isNamedByDirectory: true, Repository: { Path: '.' }, expected: ['project:app'] },
-  { isNamedByDirectory: true, Repository: {}, expected: [] },
-  { isNamedByDirectory: false, Repository: { Path: '.' }, expected: [] },
-])(
-  'a folder without Git replaces the project of a repository only if it is named or accepted: %j',
-  async ({ isNamedByDirectory, Repository, expected }) => {
-    const directory = realpathSync(mkdtempSync(join(tmpdir(), 'ruche-source-')));
-    onTestFinished(() => rmSync(directory, { recursive: true }));
-    const location = { name: 'app', directory, composeFile: join(directory, 'compose.yaml'), isNamedByDirectory };
-    const checkout = await Checkout.open(location, { ...NOTHING_DEPLOYED, Record: { Repository } });
+test('a folder keeps its identity when it moves, and another folder at its path has none of it', async () => {
+  const parent = realpathSync(mkdtempSync(join(tmpdir(), 'ruche-source-')));
+  onTestFinished(() => rmSync(parent, { recursive: true }));
+  const recordOf = async (name: string) => {
+    const directory = join(parent, name);
+    const location = { name: 'app', directory, composeFile: join(directory, 'compose.yaml'), isNamedByDirectory: true };
+    const checkout = await Checkout.open(location, { ...NOTHING_DEPLOYED, Record: { Repository: { Path: '.' } } });
     await checkout.readSource();
-    expect(checkout.omissionsOf(undefined).map(({ Accept }) => Accept)).toEqual(expected);
-    // The next deployment from this folder needs no answer.
-    expect(checkout.requestFields(false).Checkout?.Repository).toBeUndefined();
-  },
-);
+    return checkout.requestFields(false).Checkout;
+  };
+  mkdirSync(join(parent, 'app'));
+  const first = await recordOf('app');
+  expect(first).toEqual({ Folder: { Path: join(parent, 'app'), ID: expect.any(String) } });
+  renameSync(join(parent, 'app'), join(parent, 'moved'));
+  mkdirSync(join(parent, 'app'));
+  expect((await recordOf('moved'))?.Folder?.ID).toBe(first?.Folder?.ID);
+  expect((await recordOf('app'))?.Folder?.ID).not.toBe(first?.Folder?.ID);
+});
