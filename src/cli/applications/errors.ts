@@ -2,11 +2,6 @@ import { type CodeOf, defineErrors, messageOf } from '../../base/index.ts';
 import { COMMAND, commandOf, quoteCommand } from '../../model/index.ts';
 
 export const applicationCliError = defineErrors({
-  'object-not-in-trash': {
-    kind: 'notFound',
-    message: ({ kind, name }: { kind: 'config' | 'secret'; name: string }) =>
-      `the trash has no ${kind} named ${name}; to list it, run: ${COMMAND[`${kind}Ls`]} --trash`,
-  },
   'object-unknown': {
     kind: 'notFound',
     message: ({ kind, name }: { kind: 'config' | 'network' | 'secret'; name: string }) =>

@@ -2,12 +2,12 @@
 
 import type { Command } from 'commander';
 import { fetchApi } from '../../client/index.ts';
-import { type TrashedPayload, v1 } from '../../contract/index.ts';
-import { maxPayloadBytes, type PayloadKind, STACK_LABEL } from '../../model/index.ts';
+import { v1 } from '../../contract/index.ts';
+import { COMMAND, maxPayloadBytes, type PayloadKind, STACK_LABEL } from '../../model/index.ts';
 import { type ConnectionOptions, resolveDaemon, withConnection } from '../shared/connection.ts';
 import { readFileOrStdin } from '../shared/input-files.ts';
 import { type ListFlags, quietOption } from '../shared/options.ts';
-import { formatUtcTime, printJson, printPlain, printTable, writeError } from '../shared/output.ts';
+import { formatUtcTime, printJson, printNote, printPlain, printTable, writeError } from '../shared/output.ts';
 import { applicationCliError } from './errors.ts';
 
 type Kind = PayloadKind | 'network';
@@ -32,7 +32,7 @@ interface Summary {
   readonly CreatedAt: string;
 }
 
-/** Registers `create`, `ls`, `rm` and `restore` below `ruche secret` or `ruche config`. */
+/** Registers `create`, `ls` and `rm` below `ruche secret` or `ruche config`. */
 export function registerPayloadCommands(parent: Command, kind: PayloadKind): void {
   withConnection(parent.command('create'))
     .description(`Create a ${kind}, which Compose files can use with "external: true"`)
@@ -47,24 +47,11 @@ export function registerPayloadCommands(parent: Command, kind: PayloadKind): voi
       printPlain(`Created the ${kind} ${Name}.`);
     });
   registerListAndRemove(parent, kind);
-  withConnection(parent.command('restore'))
-    .description(`Bring back a removed ${kind} from the trash`)
-    .argument('<name>', `Name or ID of the ${kind}. A name stands for the last one that was removed`)
-    .action(async (name: string, flags: ConnectionOptions) => {
-      const found = (await listTrash(kind, flags)).findLast(({ Name, ID }) => Name === name || ID === name);
-      if (found === undefined) throw applicationCliError('object-not-in-trash', { kind, name });
-      await fetchApi(await resolveDaemon(flags), v1('POST /trashed-payloads/{id}/restore', { id: found.ID }));
-      printPlain(`Restored the ${kind} ${found.Name}.`);
-    });
-}
-
-async function listTrash(kind: Kind, flags: ConnectionOptions): Promise<TrashedPayload[]> {
-  const removed = await fetchApi(await resolveDaemon(flags), v1('GET /trashed-payloads'));
-  return removed.filter(({ Kind }) => Kind === kind);
 }
 
 async function printTrash(kind: Kind, flags: ConnectionOptions & ListFlags): Promise<void> {
-  const removed = await listTrash(kind, flags);
+  const all = await fetchApi(await resolveDaemon(flags), v1('GET /trashed-payloads'));
+  const removed = all.filter(({ Kind }) => Kind === kind);
   if (flags.json) return printJson(removed);
   if (flags.quiet) return printPlain(...removed.map(({ Name }) => Name));
   const rows = removed.map(({ ID, Name, Stack = '', RemovedAt, ExpiresAt }) => [
@@ -75,6 +62,7 @@ async function printTrash(kind: Kind, flags: ConnectionOptions & ListFlags): Pro
     ExpiresAt === undefined ? 'when no longer needed' : formatUtcTime(ExpiresAt),
   ]);
   printTable(['ID', 'NAME', 'STACK', 'REMOVED', 'EXPIRES'], rows);
+  if (rows.length > 0) printNote(`To bring one back, run: ${COMMAND.restore} NAME --from-trash`);
 }
 
 /** Reads the content of a secret or a config from a file, or from the standard input for `-`. */

@@ -15,6 +15,7 @@ import { confirm } from '../shared/prompt.ts';
 import { usageError } from '../shared/volumes/errors.ts';
 import { START_OPTIONS } from '../shared/volumes/operation.ts';
 import { backupCliError } from './errors.ts';
+import { fetchTrashedPayloads, restorePayload } from './trashed-payloads.ts';
 import { restore, restoreVolumes } from './volume/restore.ts';
 import { chooseTrashedVolume, fetchTrashedStacks } from './volume/trash.ts';
 
@@ -33,7 +34,7 @@ export function registerRestore(program: Command): void {
   withConnection(program.command('restore'))
     .summary('Return the data of an application to an earlier time, or bring it back from the trash')
     .description(
-      'Return the data of a stack, a service or a volume to an earlier time, from its snapshots or backups. With --from-trash, bring a removed stack back with its data, variables and secrets, or one volume',
+      'Return the data of a stack, a service or a volume to an earlier time, from its snapshots or backups. With --from-trash, bring a removed stack back with its data, variables and secrets, or one volume, secret or config',
     )
     .argument('[volume-or-service-or-stack]', 'What to restore (default: the stack of the project in this directory)')
     .option(
@@ -103,8 +104,12 @@ async function restoreFromTrash(
 
   const copy = await chooseTrashedVolume(daemon, volume, flags.at);
   if (copy !== undefined) return await restoreVolumes(daemon, [copy], flags);
+
+  const payloads = (await fetchTrashedPayloads(daemon)).filter(({ ID, Name }) => [ID, Name].includes(name));
+  const payload = chooseByTime(payloads, ({ RemovedAt }) => RemovedAt, flags.at);
+  if (payload !== undefined) return await restorePayload(daemon, payload, flags);
   throw usageError(
-    `the trash has no stack or volume ${name}${removals.length > 0 ? ' from after that time' : ''}; to list it, run: ${commandOf({ Kind: 'list-trash' })}`,
+    `the trash has no stack, volume, secret or config ${name}${removals.length + payloads.length > 0 ? ' from after that time' : ''}; to list it, run: ${commandOf({ Kind: 'list-trash' })}`,
   );
 }
 

@@ -1,0 +1,26 @@
+/** The part of `ruche restore --from-trash` that brings back a secret or a config. */
+import { RucheError } from '../../base/index.ts';
+import { type DaemonAddress, fetchApi } from '../../client/index.ts';
+import { type TrashedPayload, v1 } from '../../contract/index.ts';
+import { formatUtcTime, printPlain } from '../shared/output.ts';
+
+/** Only an administrator sees that part of the trash, so it is empty for others. */
+export async function fetchTrashedPayloads(daemon: DaemonAddress): Promise<TrashedPayload[]> {
+  try {
+    return await fetchApi(daemon, v1('GET /trashed-payloads'));
+  } catch (error) {
+    if (error instanceof RucheError && error.kind === 'forbidden') return [];
+    throw error;
+  }
+}
+
+export async function restorePayload(
+  daemon: DaemonAddress,
+  { Kind, ID, Name, RemovedAt }: TrashedPayload,
+  flags: { readonly dryRun?: true },
+): Promise<void> {
+  const subject = `the ${Kind} ${Name}, which was removed at ${formatUtcTime(RemovedAt)}`;
+  if (flags.dryRun) return printPlain(`Restore ${subject}.`);
+  await fetchApi(daemon, v1('POST /trashed-payloads/{id}/restore', { id: ID }));
+  printPlain(`Restored ${subject}.`);
+}
