@@ -9,7 +9,7 @@ export async function fetchTrashedPayloads(daemon: DaemonAddress): Promise<Trash
   try {
     return await fetchApi(daemon, v1('GET /trashed-payloads'));
   } catch (error) {
-    if (error instanceof RucheError && error.kind === 'forbidden') return [];
+    if (error instanceof RucheError && error.code === 'daemon-rejected' && error.params.status === 403) return [];
     throw error;
   }
 }

@@ -94,7 +94,19 @@ describe('a removed stack with PostgreSQL', { ...requiresPostgres }, () => {
 
   test('is gone after the purge that the removal has printed', async () => {
     await follow(await ruche('stack rm shop --volumes --yes'), /To free the space now, run: (.*)/);
-    await expect(ruche('restore shop --from-trash')).rejects.toThrow('the trash has no stack or volume shop');
+    await expect(ruche('restore shop --from-trash')).rejects.toThrow(
+      'the trash has no stack, volume, secret or config shop',
+    );
+  });
+
+  test('shares its command with a removed secret', async () => {
+    await writeFile(join(directory, 'token'), 'only copy');
+    await ruche(`secret create token ${join(directory, 'token')}`);
+    await ruche('secret rm token');
+    await ruche('restore token --from-trash --dry-run');
+    expect(await ruche('secret ls --quiet')).not.toContain('token');
+    expect(await ruche('restore token --from-trash')).toContain('Restored the secret token');
+    expect(await ruche('secret ls --quiet')).toContain('token');
   });
 
   test('returns with a volume that was removed after it, and asks first if that was purged', async () => {
