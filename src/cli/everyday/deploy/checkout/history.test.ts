@@ -59,3 +59,30 @@ test('another commit with the same subject does not prove that a checkout has th
   await commit('without the fix', 'Update compose.yaml');
   expect(await findInclusion(directory.path, running)).toBe('unknown');
 });
+
+test.each([false, true])(
+  'a squash merge of a file that both sides have changed is recognized (more commits: %s)',
+  async (goesOn) => {
+    await using directory = await mkdtempDisposable(join(tmpdir(), 'ruche-history-'));
+    const git = (...args: string[]) =>
+      succeed('git', ['-C', directory.path, '-c', 'user.name=a', '-c', 'user.email=a@example.com', ...args]);
+    const commit = async (first: string, last: string) => {
+      await writeFile(join(directory.path, 'compose.yaml'), `${first}\n1\n2\n3\n${last}\n`);
+      await git('add', '.');
+      await git('commit', '-m', 'Edit');
+      return (await git('rev-parse', 'HEAD')).trim();
+    };
+    await git('init', '--initial-branch=main');
+    await commit('web', 'db');
+    await git('checkout', '-b', 'feature');
+    const running = await commit('new web', 'db');
+    if (goesOn) await commit('reviewed web', 'db');
+    await git('checkout', 'main');
+    await commit('web', 'new db');
+    expect(await findInclusion(directory.path, running)).toBe('left-out');
+    await git('merge', '--squash', 'feature');
+    await git('commit', '-m', 'The title of the pull request');
+    await commit('later web', 'new db');
+    expect(await findInclusion(directory.path, running)).toBe('unknown');
+  },
+);

@@ -5,12 +5,15 @@ import { gitOutput, readRemotes, runGit } from '../git.ts';
 /** A shorter subject, such as "Fix", says nothing about which commit it is. */
 const MIN_SUBJECT_CHARACTERS = 10;
 
+/** The number of branches with the running commit that are compared, newest first. */
+const MAX_BRANCHES = 5;
+
 /** The record of a checkout has at most this many roots, and as many remotes. */
 const MAX_IDENTIFIERS = 20;
 
 /**
  * Whether the commit that is checked out has the changes of another one. That is unknown if the clone lacks the other
- * commit or the history between the two, or if only a commit message says so.
+ * commit or the history between the two, or if only similar edits or a commit message say so.
  */
 export type Inclusion = 'included' | 'left-out' | 'unknown';
 
@@ -19,7 +22,22 @@ export async function findInclusion(root: string, commit: string): Promise<Inclu
   const found = await runGit(root, 'merge-base', ['HEAD', commit]);
   if (found.code !== 0) return (await isShallow(root)) ? 'unknown' : 'left-out';
   const base = found.stdout.trim();
-  return base === commit ? 'included' : await findSquashed(root, base, commit);
+  if (base === commit) return 'included';
+  const inclusion = await findSquashed(root, base, commit);
+  return inclusion === 'left-out' ? await findSquashedBranch(root, commit) : inclusion;
+}
+
+/** A branch often gets more commits between its deployment and its merge, and those may rewrite the deployed lines. */
+async function findSquashedBranch(root: string, commit: string): Promise<Inclusion> {
+  const descendants = ['--branches', '--remotes', '--ancestry-path', `^${commit}`];
+  const options = ['--simplify-by-decoration', `--max-count=${MAX_BRANCHES}`, '--format=%H'];
+  const tips = await gitOutput(root, 'log', [...options, ...descendants, '--']);
+  for (const tip of tips.split('\n').filter(Boolean)) {
+    const base = (await gitOutput(root, 'merge-base', ['HEAD', tip])).trim();
+    const inclusion = await findSquashed(root, base, tip);
+    if (inclusion !== 'left-out') return inclusion;
+  }
+  return 'left-out';
 }
 
 /** A squash merge or a rebase gives the changes new commits. Each file that has changed then has its content in one of those. */
@@ -28,16 +46,41 @@ async function findSquashed(root: string, base: string, commit: string): Promise
   const changed = blobsOf(await gitOutput(root, 'diff-tree', [...format, base, commit, '--']));
   const later = blobsOf(await gitOutput(root, 'log', [...format, '--format=', `${base}..HEAD`, '--']));
   if (changed.isSubsetOf(later)) return 'included';
-  // If both sides have changed one file, only the message of the merge still names the commits that it contains.
-  // That proves nothing, because two people can write the same subject, such as "Update compose.yaml".
+  const pathsOf = (blobs: ReadonlySet<string>) =>
+    new Set(Array.from(blobs, (blob) => blob.slice(blob.indexOf(' ') + 1)));
+  if (!pathsOf(changed).isSubsetOf(pathsOf(later))) return 'left-out';
+  // If both sides have changed one file, the merge still makes the same edits, or its message names the commits.
+  // Neither is a proof: two people can add the same line in different places, or write the same subject.
+  const isMerged =
+    (await hasSameEdits(root, base, commit, pathsOf(changed.difference(later)))) || (await isNamed(root, base, commit));
+  return isMerged ? 'unknown' : 'left-out';
+}
+
+async function hasSameEdits(root: string, base: string, commit: string, paths: ReadonlySet<string>): Promise<boolean> {
+  const format = ['-r', '--patch', '--unified=0', '--text', '--no-renames', '--no-textconv', '--no-ext-diff'];
+  const literals = Array.from(paths, (path) => `:(literal)${path}`);
+  const own = editsOf(await gitOutput(root, 'diff-tree', [...format, base, commit, '--', ...literals]));
+  const later = editsOf(await gitOutput(root, 'log', [...format, '--format=', `${base}..HEAD`, '--', ...literals]));
+  return own.isSubsetOf(later);
+}
+
+/** Returns each hunk of a patch with its file, but without its line numbers. */
+function editsOf(patch: string): Set<string> {
+  const edits = patch.split(/^diff --git /m).flatMap((file) => {
+    const [name] = file.split('\n', 1);
+    const [, ...hunks] = file.split(/^@@ .*$/m);
+    return hunks.map((hunk) => `${name}${hunk.trimEnd()}`);
+  });
+  return new Set(edits);
+}
+
+async function isNamed(root: string, base: string, commit: string): Promise<boolean> {
   const subjects = (await gitOutput(root, 'log', ['--no-merges', '--format=%s', `${base}..${commit}`, '--'])).split(
     '\n',
   );
   const messages = await gitOutput(root, 'log', ['--format=%B', `${base}..HEAD`, '--']);
-  const pathsOf = (blobs: ReadonlySet<string>) => new Set(Array.from(blobs, (blob) => blob.slice(blob.indexOf(' '))));
-  const isNamed = (subject: string) => subject.length >= MIN_SUBJECT_CHARACTERS && messages.includes(subject);
-  const mayBeMerged = pathsOf(changed).isSubsetOf(pathsOf(later)) && subjects.filter(Boolean).every(isNamed);
-  return mayBeMerged ? 'unknown' : 'left-out';
+  const isInMessages = (subject: string) => subject.length >= MIN_SUBJECT_CHARACTERS && messages.includes(subject);
+  return subjects.filter(Boolean).every(isInMessages);
 }
 
 /** Returns the new content and the path of each entry in Git's raw output. */
