@@ -3,8 +3,6 @@ import type { DataUpgrade } from '../../../../../model/index.ts';
 import { type Finding, findingsAbout } from '../../../../runtime/write-context.ts';
 import type { PlannedOrigin, RevisionChecks, RevisionRuleName } from '../../../../services/admission/index.ts';
 import type { ServiceChange } from '../../revisions/compare.ts';
-import { emptiedVariables } from '../checkout/emptied-variables.ts';
-import { otherProjectOmissions } from '../checkout/other-project.ts';
 import { dataAtRisk, dataLeftBehind } from '../effects/change-effects.ts';
 import { ipv6Findings } from '../effects/ipv6-clients.ts';
 import { type PlanInputs, type PlanRequest, readImages } from '../inputs.ts';
@@ -28,6 +26,8 @@ import {
 import { secondWriterFindings } from '../volumes/second-writers.ts';
 import { unreadImageOmissions } from '../volumes/unread-images.ts';
 import { returningCopyQuestions } from '../volumes/written-files.ts';
+import { emptiedVariables } from './emptied-variables.ts';
+import { otherProjectOmissions } from './other-project.ts';
 
 /** The state before and after a revision. */
 export interface RevisionWrite {
@@ -49,7 +49,7 @@ function recordedBy(rule: RevisionRuleName) {
 export const REVISION_CHECKS: RevisionChecks<RevisionWrite> = {
   project: ({ proposed, request, changes }) =>
     request.kind === 'deploy' && request.sent.IsNamedByFolder ? otherProjectOmissions(proposed, changes) : [],
-  'unread-images': ({ changes, inputs }) => unreadImageOmissions(changes, inputs.volumes),
+  'unread-images': ({ changes, inputs }) => unreadImageOmissions(changes, inputs.volumes?.images),
   'anonymous-volumes': recordedBy('anonymous-volumes'),
   'scratch-databases': ({ proposed, inputs }) => scratchDatabaseRefusals(proposed, readImages(inputs)),
   'added-writers': recordedBy('added-writers'),

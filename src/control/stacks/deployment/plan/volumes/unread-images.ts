@@ -1,15 +1,19 @@
 import { imageReferenceOf } from '../../../../../model/index.ts';
+import type { Fact } from '../../../../runtime/fact.ts';
 import { type Finding, finding } from '../../../../runtime/write-context.ts';
 import { hasPin, type ServiceChange } from '../../revisions/compare.ts';
-import type { VolumeInputs } from '../inputs.ts';
+import type { ImagePaths } from './implicit-volumes.ts';
 
 /**
  * Asks before a service gets an image that could not be read. Only the image says where its data is, and whether it is a
  * database that cannot open that data. A service that keeps its image keeps the volumes that it has.
  */
-export function unreadImageOmissions(changes: readonly ServiceChange[], volumes: VolumeInputs | undefined): Finding[] {
+export function unreadImageOmissions(
+  changes: readonly ServiceChange[],
+  images: ReadonlyMap<string, Fact<ImagePaths>> | undefined,
+): Finding[] {
   return changes.flatMap(({ name, live, desired }) => {
-    const image = volumes?.images.get(name);
+    const image = images?.get(name);
     if (image?.state !== 'unknown' || !getsOtherImage({ live, desired })) return [];
     const message = `${name}: ${image.cause}, so data in a VOLUME of it would be lost with each task; check the name ${imageReferenceOf(desired?.Spec)} and its registry, or mount a named volume at each such path`;
     return { ...finding('omission', 'image', name, message), accept: `image:${name}` };
