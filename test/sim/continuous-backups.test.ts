@@ -26,3 +26,18 @@ test.each<[string, ScenarioEvent, number]>([
   expect(counts.get('branch hourly link stored')).toBeGreaterThan(3);
   expect(counts.get('branch links expired')).toBeGreaterThan(0);
 });
+
+test('the replacement of a lost node restores a state of its continuous backup', async () => {
+  const events: ScenarioEvent[] = [
+    { atMs: 1_000, data: { kind: 'backup', host: '', slot: 1 } },
+    { atMs: 2_000, stack: deploymentWith({ hasSnapshots: true, isContinuous: true }) },
+    { atMs: 25_000, data: { kind: 'move', host: 'worker1', slot: 1 } },
+    { atMs: 90_000, fault: { kind: 'powerLoss', node: 'worker1', forMs: 60_000 } },
+    { atMs: 130_000, command: 'node replace worker1' },
+  ];
+  const workload = { everyMs: 1_000_000, services: 0 };
+  const plan = { ...continuousFailoverPlan, faultPhaseMs: 200_000, workload, faults: [], events };
+  const { failure, counts } = await runScenario({ scenario: generateScenario(plan, 1) });
+  expect(failure).toBeUndefined();
+  expect([counts.get('branch operation from snapshot complete'), counts.get('branch chain restored')]).toEqual([1, 1]);
+});

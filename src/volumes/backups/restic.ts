@@ -62,6 +62,8 @@ const LOCKED = /already locked (?:exclusively )?by PID \d+ on (\S*) by /;
 /** Matches the warning that restic prints when append-only storage refuses to delete a file. */
 const REFUSED_DELETION =
   /^Remove\(<(?:snapshot|index|data)\/.*(?:403 Forbidden|Access ?Denied|permission denied|operation not permitted)/im;
+/** Matches restic's warning about a lock that another process has removed since it was listed. Old versions retry for a minute. */
+const VANISHED_LOCK = /^Load\(<lock\/.*retrying after.*(?:does not exist|no such file|not found|NoSuchKey)/im;
 /** Keeps the command line of `restic forget` far below the kernel's limit. */
 const MAX_IDS_PER_COMMAND = 5_000;
 
@@ -217,27 +219,31 @@ export class Restic {
     content: AsyncIterable<Uint8Array>,
     signal: AbortSignal,
   ): Promise<string> {
-    return this.#store(access, backupOptions(origin), content, signal);
+    return this.#store(access, backupOptions(origin), { content }, signal);
   }
 
-  /** Like `store`, for a link of a chain. */
+  /** Like `store`, for a link of a chain. It fails instead of waiting for a vanished lock, because the next attempt is faster. */
   storeLink(
     access: RepositoryAccess,
     origin: LinkOrigin,
     content: AsyncIterable<Uint8Array>,
     signal: AbortSignal,
   ): Promise<string> {
+    const onErrors = (stderr: string) => {
+      if (VANISHED_LOCK.test(stderr)) throw this.#error('backup', 'another process has just removed its lock');
+    };
     // Without `--force`, some versions of restic read all snapshots to find a parent, which a stream cannot use.
-    return this.#store(access, ['--force', ...linkOptions(origin)], content, signal);
+    return this.#store(access, ['--force', ...linkOptions(origin)], { content, onErrors }, signal);
   }
 
   async #store(
     access: RepositoryAccess,
     options: readonly string[],
-    content: AsyncIterable<Uint8Array>,
+    run: RunOptions,
     signal: AbortSignal,
   ): Promise<string> {
-    const output = await this.#run(access, ['backup', '--stdin', '--json', '--quiet', ...options], signal, 0, content);
+    const args = ['backup', '--stdin', '--json', '--quiet', ...options];
+    const output = await this.#runUntilAborted(access, args, signal, run);
     const [, id] = /"snapshot_id":"([0-9a-f]{8,64})"/.exec(output) ?? [];
     if (id === undefined) throw this.#error('backup', 'it has reported no snapshot');
     return id;
@@ -427,17 +433,11 @@ export class Restic {
    *
    * @param timeoutMs 0 leaves the deadline to the caller.
    */
-  #run(
-    access: RepositoryAccess,
-    args: readonly string[],
-    signal: AbortSignal,
-    timeoutMs: number,
-    content?: AsyncIterable<Uint8Array>,
-  ): Promise<string> {
-    if (timeoutMs === 0) return this.#runUntilAborted(access, args, signal, { content });
+  #run(access: RepositoryAccess, args: readonly string[], signal: AbortSignal, timeoutMs: number): Promise<string> {
+    if (timeoutMs === 0) return this.#runUntilAborted(access, args, signal, {});
     const what = () => this.#error(args[0] ?? '', `${access.Location} has not responded in time`);
     return withTimeoutSignal(this.#options.clock, { timeoutMs, what, signal }, (inner) =>
-      this.#runUntilAborted(access, args, inner, { content }),
+      this.#runUntilAborted(access, args, inner, {}),
     );
   }
 

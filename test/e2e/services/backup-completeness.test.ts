@@ -113,7 +113,8 @@ describe('complete backups', { ...requiresRestic, ...requiresBtrfs, timeout: 300
     await waitFor('the password is changed', () =>
       succeed('restic', [...access, 'key', 'passwd', `--new-password-file=${directory}/new`]).catch(() => undefined),
     );
-    expect(await ruche('backup repository set', source('new'))).toContain('keep the former password');
+    // The earlier state of the cluster must outlast the retention that follows.
+    expect(await ruche('backup repository set', source('new'), '--keep-last 5')).toContain('keep the former password');
     const isSaved = async () => (await statuses()).some(({ ServiceID, State }) => !ServiceID && State === 'complete');
     await waitFor('the cluster state is saved', isSaved, RETRY_TIMEOUT_MS);
 

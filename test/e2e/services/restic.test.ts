@@ -2,6 +2,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { createServer } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
@@ -35,6 +36,27 @@ describe('restic', { ...requiresRestic }, () => {
     restic = new Restic({ ...paths, clock: systemEnvironment().clock, nodeName: () => 'manager' });
   });
   afterAll(() => rm(directory, { recursive: true }));
+
+  test('gives up a link at once when restic starts to wait for a lock that has vanished', async () => {
+    const local = { Location: join(directory, 'vanished'), Credentials: { Password: 'password' } };
+    await restic.openOrCreate(local, never);
+    const server = createServer(async ({ method, url = '' }, response) => {
+      const path = join(local.Location, url);
+      if (method === 'POST' || method === 'DELETE') return response.end();
+      if (url.endsWith('/'))
+        return response.end(JSON.stringify(url === '/locks/' ? ['a'.repeat(64)] : await readdir(path)));
+      if (!existsSync(path)) return response.writeHead(404).end();
+      const file = await readFile(path);
+      return response.writeHead(200, { 'content-length': file.length }).end(file);
+    });
+    const port = await freePort();
+    await once(server.listen(port, '127.0.0.1'), 'listening');
+    onTestFinished(() => void server.close());
+
+    const link = { ...origin, state: '0'.repeat(16), parent: undefined, isHourly: true, streams: [] };
+    const access = { ...local, Location: `rest:http://127.0.0.1:${port}/` };
+    await expect(restic.storeLink(access, link, content(), never)).rejects.toThrow('has just removed its lock');
+  });
 
   test('expires an image with the last snapshot of the state that needs it', async () => {
     const access = { Location: join(directory, 'images'), Credentials: { Password: 'password' } };

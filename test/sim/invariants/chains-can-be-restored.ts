@@ -20,6 +20,13 @@ export const chainsCanBeRestored: Invariant = {
     let countedExpiries = 0;
     const progress = new Map<string, { readonly key: string; readonly since: number }>();
     return {
+      onCommit: (commit) => {
+        for (const { table, before, after } of commit.changes) {
+          const source = table === 'volumeOperation' && before === undefined ? after?.Spec.Source : undefined;
+          if (source?.Kind === 'snapshot' && source.Snapshots.some(({ Chain }) => Chain))
+            world.count('branch chain restored');
+        }
+      },
       onTick: (view) => {
         if (world.data.chains.version !== checkedVersion) checkStates(world);
         if (world.data.chains.expiries > countedExpiries) world.count('branch links expired');
