@@ -22,7 +22,8 @@ const overwrite = (round: number) =>
 
 export const bench: Bench = {
   name: NAME,
-  description: 'The CPU time and the upload of one interval of a continuous backup, beside the size of its changes',
+  description:
+    'The CPU time of an interval of a continuous backup beside an idle one, and its upload beside its changes',
   async *run({ quick, progress, signal }) {
     const directory = await mkdtemp(join(tmpdir(), 'ruche-bench-continuous-'));
     const swarm = await LabSwarm.up('bench-continuous', { managers: 1, workers: 0, heartbeat: 'long' });
@@ -65,11 +66,7 @@ export const bench: Bench = {
       const size = `${files * FILE_MIB} MiB`;
       const cpuOf = (samples: typeof busy) => samples.map(({ cpuMs }) => cpuMs);
       const bytesOf = (samples: typeof busy) => samples.map(({ bytes }) => bytes);
-      yield summarize(
-        { bench: NAME, case: `CPU time with ${size}, beside an idle interval`, unit: 'ms' },
-        cpuOf(busy),
-        cpuOf(idle),
-      );
+      yield summarize({ bench: NAME, case: `CPU time with ${size}`, unit: 'ms' }, cpuOf(busy), cpuOf(idle));
       const changedBytes = busy.map(() => PAGES * PAGE_BYTES);
       yield summarize(
         { bench: NAME, case: 'upload, beside the changed blocks', unit: 'B' },

@@ -51,7 +51,7 @@ export const bench: Bench = {
     }
     const cpu = {
       bench: NAME,
-      case: `CPU time of an interval after ${intervals}, beside the first ones`,
+      case: `CPU time after ${intervals} intervals`,
       unit: 'ms',
     } as const;
     yield summarize(cpu, costs.slice(-samples), costs.slice(1, samples + 1));
@@ -90,6 +90,6 @@ async function compareRestores(history: ChainHistory, pool: VolumePool, size: st
     await compare(dataOf(restored), restic.read(access, archive, signal), signal);
   });
   await verifyAndDelete();
-  const name = `restore of ${size} from ${links} links, beside an archive`;
+  const name = `restore of ${size} from ${links} links`;
   return summarize({ bench: NAME, case: name, unit: 'ms' }, [chainMs], [archiveMs]);
 }

@@ -43,8 +43,11 @@ describe('restic', { ...requiresRestic }, () => {
     const server = createServer(async ({ method, url = '' }, response) => {
       const path = join(local.Location, url);
       if (method === 'POST' || method === 'DELETE') return response.end();
-      if (url.endsWith('/'))
-        return response.end(JSON.stringify(url === '/locks/' ? ['a'.repeat(64)] : await readdir(path)));
+      if (url.endsWith('/')) {
+        const names = url === '/locks/' ? ['a'.repeat(64)] : await readdir(path);
+        response.writeHead(200, { 'content-type': 'application/vnd.x.restic.rest.v2' });
+        return response.end(JSON.stringify(names.map((name) => ({ name, size: 100 }))));
+      }
       if (!existsSync(path)) return response.writeHead(404).end();
       const file = await readFile(path);
       return response.writeHead(200, { 'content-length': file.length }).end(file);
