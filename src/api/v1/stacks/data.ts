@@ -1,6 +1,5 @@
 import { withTimeout } from '../../../base/index.ts';
 import {
-  type AcceptedRequest,
   type AnonymousData,
   type IgnoredHostPath,
   type VolumeInputs,
@@ -16,6 +15,7 @@ import type { ApiPorts } from '../../ports.ts';
 import { requireVolumes } from '../../volumes-port.ts';
 import { findVolumes, lookUpVolumes, mayProbe } from '../volumes/inventory.ts';
 import { readImageVolumes } from './image-volumes.ts';
+import type { ResolvedRequest } from './resolve-tags.ts';
 
 const NODE_TIMEOUT_MS = 30_000;
 
@@ -28,17 +28,17 @@ export interface GatheredVolumes {
 }
 
 /**
- * Reads the volumes of a request's images, whose tags must be resolved, and finds the data that the nodes already have. It changes nothing.
+ * Reads the volumes of a request's images, and finds the data that the nodes already have. It changes nothing.
  *
  * @throws {RucheError} If a node that may have data in an anonymous volume does not respond.
  */
 export async function gatherVolumes(
   ports: ApiPorts,
-  request: AcceptedRequest,
+  { request, unresolved }: ResolvedRequest,
   exchange: Exchange,
 ): Promise<GatheredVolumes> {
   const { signal } = exchange;
-  const images = await readImageVolumes(ports, request, signal);
+  const images = await readImageVolumes(ports, { ...request, unresolved }, signal);
   const view = await consistentView(ports.swarm, signal);
   const queries = volumeQueries(view, request, images.paths);
   const adoptOn = ({ nodeId, ...data }: AnonymousData, isDryRun: boolean) => {

@@ -105,3 +105,10 @@ test('the API refuses a rollback that would keep all that it changes, instead of
   const plan = await api.root('POST', `${SHOP}/rollback`, { Accepted: ['guard:shop_cache'] });
   expect(plan.Changes).toMatchObject([{ Action: 'update' }]);
 });
+
+test('the refusal of a mistyped tag names that tag, and what its registry has said', async () => {
+  await api.stop();
+  const resolver = { findInCluster: async () => undefined, resolve: () => Promise.reject(new Error('no such tag')) };
+  api = await startAccessApi(undefined, { images: resolver, imageCopies: () => images as ImagesPort });
+  await expect(deploy(request({ Image: 'cache:latets' }))).rejects.toThrow(/cache:latets \(no such tag\)\. Check/);
+});

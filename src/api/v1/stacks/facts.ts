@@ -62,9 +62,10 @@ export async function gatherForRequest(
 
   const { stack } = request.accepted;
   const fingerprint = exchange.queryParams.get('plan');
-  const { request: accepted, warnings } = await resolveTags(ports, request.accepted, fingerprint, exchange.signal);
+  const resolved = await resolveTags(ports, request.accepted, fingerprint, exchange.signal);
+  const { request: accepted, warnings } = resolved;
   const [data, hosts, ignoredPaths, measured] = await Promise.all([
-    gatherVolumes(ports, accepted, exchange),
+    gatherVolumes(ports, resolved, exchange),
     readHostsForColocation(ports, accepted, exchange),
     findIgnoredHostData(ports, stack, request.sent, exchange),
     measureScatteredData(ports, stack, request.sent.Protection ?? {}, exchange.signal),

@@ -49,14 +49,16 @@ export interface DeclaredVolumes {
   readonly warnings: readonly string[];
 }
 
+interface ImageRequest extends Pick<AcceptedRequest, 'stack' | 'built'> {
+  readonly services: readonly RevisionService[];
+  /** Why the tag of a service has no pin. A stored revision does not say that. */
+  readonly unresolved?: ReadonlyMap<string, string>;
+}
+
 /** Reads the volumes that the images of a request declare. Its tags must have been resolved. */
 export async function readImageVolumes(
   { swarm, images: resolver, imageCopies, clock }: ApiPorts,
-  {
-    stack,
-    services,
-    built,
-  }: Pick<AcceptedRequest, 'stack' | 'built'> & { readonly services: readonly RevisionService[] },
+  { stack, services, built, unresolved }: ImageRequest,
   signal: AbortSignal,
 ): Promise<DeclaredVolumes> {
   const images = imageCopies?.();
@@ -86,14 +88,14 @@ export async function readImageVolumes(
     const { Name = '' } = Spec;
     if (images === undefined) return;
     const warn = (reason: string) => {
-      const cause = `the managers cannot read its image (${reason})`;
+      const cause = `the managers cannot read its image ${reference} (${reason})`;
       paths.set(Name, unknown(cause));
       warnings.push(
         `${Name}: ${cause}; if it has a VOLUME, mount a named volume at exactly that path to keep the data`,
       );
     };
     const isUnresolved = resolver !== undefined && Pin === undefined && isMutableReference(reference);
-    if (isUnresolved) return warn('the tag is not resolved');
+    if (isUnresolved) return warn(unresolved?.get(Name) ?? 'the tag is not resolved');
     const image = Pin === undefined ? reference : pinnedReference(reference, Pin, undefined);
     const live = liveServices.get(Name);
     const own = Credentials ?? (live && reusableCredentials(live, Spec));

@@ -22,7 +22,8 @@ const MAX_CONCURRENT_LOOKUPS = 32;
 
 export interface ResolvedRequest {
   readonly request: AcceptedRequest;
-  /** One for each tag that is left to the deployment, because it could not be resolved now. */
+  /** Why a tag is left to the deployment, by the name of its service. */
+  readonly unresolved: ReadonlyMap<string, string>;
   readonly warnings: readonly string[];
 }
 
@@ -39,12 +40,13 @@ export async function resolveTags(
   fingerprint: string | null,
   signal: AbortSignal,
 ): Promise<ResolvedRequest> {
-  if (images === undefined) return { request, warnings: [] };
+  if (images === undefined) return { request, unresolved: new Map(), warnings: [] };
   const view = await consistentView(swarm, signal);
   const lookups = tagLookups(view, request);
   const resolver = sharingRegistryLookups(images);
   const permits = new Semaphore(MAX_CONCURRENT_LOOKUPS);
   const pins = new Map<string, ImagePin>();
+  const unresolved = new Map<string, string>();
   const warnings = new Set<string>();
   const failures = await Promise.all(
     lookups.map(async (lookup) => {
@@ -71,6 +73,7 @@ export async function resolveTags(
         const reason = describeLookupFailure(error, request.stack, image);
         if (lookup.isDeployed) return apiError('stack-tag-unchecked', { image, service: lookup.service, reason });
         // The image may exist only on the workers, or in a registry that only they can reach.
+        unresolved.set(lookup.service, reason);
         warnings.add(`the managers cannot resolve ${image}, so the deployment fails unless the nodes can: ${reason}`);
       }
       return undefined;
@@ -83,7 +86,7 @@ export async function resolveTags(
     const Pin = pins.get(service.Spec.Name ?? '');
     return Pin === undefined ? service : { ...service, Pin };
   });
-  return { request: { ...request, services }, warnings: [...warnings].sort() };
+  return { request: { ...request, services }, unresolved, warnings: [...warnings].sort() };
 }
 
 /** A denied pull recommends `docker login`, in Docker's words, but that alone gives the cluster no credentials. */

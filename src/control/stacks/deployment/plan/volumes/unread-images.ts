@@ -15,7 +15,7 @@ export function unreadImageOmissions(
   return changes.flatMap(({ name, live, desired }) => {
     const image = images?.get(name);
     if (image?.state !== 'unknown' || !getsOtherImage({ live, desired })) return [];
-    const message = `${name}: ${image.cause}, so data in a VOLUME of it would be lost with each task; check the name ${imageReferenceOf(desired?.Spec)} and its registry, or mount a named volume at each such path`;
+    const message = `${name}: ${image.cause}. Check that name and its tag. If only the nodes can get the image, mount a named volume at each VOLUME of it, because that data would be lost with each task`;
     return { ...finding('omission', 'image', name, message), accept: `image:${name}` };
   });
 }
