@@ -105,12 +105,16 @@ async function restoreFromTrash(
   const copy = await chooseTrashedVolume(daemon, volume, flags.at);
   if (copy !== undefined) return await restoreVolumes(daemon, [copy], flags);
 
-  const payloads = (await fetchTrashedPayloads(daemon)).filter(({ ID, Name }) => [ID, Name].includes(name));
+  const visible = await fetchTrashedPayloads(daemon);
+  const payloads = visible?.filter(({ ID, Name }) => [ID, Name].includes(name)) ?? [];
   const payload = chooseByTime(payloads, ({ RemovedAt }) => RemovedAt, flags.at);
   if (payload !== undefined) return await restorePayload(daemon, payload, flags);
-  throw usageError(
-    `the trash has no stack, volume, secret or config ${name}${removals.length + payloads.length > 0 ? ' from after that time' : ''}; to list it, run: ${commandOf({ Kind: 'list-trash' })}`,
-  );
+  const subject = `${name}${removals.length + payloads.length > 0 ? ' from after that time' : ''}`;
+  const problem =
+    visible === undefined
+      ? `the trash has no stack or volume ${subject}, and only an administrator can restore a secret or config`
+      : `the trash has no stack, volume, secret or config ${subject}`;
+  throw usageError(`${problem}; to list it, run: ${commandOf({ Kind: 'list-trash' })}`);
 }
 
 /** Returns the entry that was still in use at a time, or else the newest one. */

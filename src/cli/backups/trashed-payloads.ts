@@ -4,12 +4,13 @@ import { type DaemonAddress, fetchApi } from '../../client/index.ts';
 import { type TrashedPayload, v1 } from '../../contract/index.ts';
 import { formatUtcTime, printPlain } from '../shared/output.ts';
 
-/** Only an administrator sees that part of the trash, so it is empty for others. */
-export async function fetchTrashedPayloads(daemon: DaemonAddress): Promise<TrashedPayload[]> {
+/** Only an administrator sees that part of the trash, so others get `undefined`. */
+export async function fetchTrashedPayloads(daemon: DaemonAddress): Promise<TrashedPayload[] | undefined> {
   try {
     return await fetchApi(daemon, v1('GET /trashed-payloads'));
   } catch (error) {
-    if (error instanceof RucheError && error.code === 'daemon-rejected' && error.params.status === 403) return [];
+    if (error instanceof RucheError && error.code === 'daemon-rejected' && error.params.status === 403)
+      return undefined;
     throw error;
   }
 }
