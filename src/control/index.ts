@@ -479,6 +479,7 @@ export {
   tagLookups,
   taskEffects,
   templateOfUpgrade,
+  trashedSuccessor,
   trashPurge,
   unrestrictedCaller,
   untrackedDataWarnings,

@@ -107,6 +107,11 @@ describe('a removed stack with PostgreSQL', { ...requiresPostgres }, () => {
     expect(await ruche('secret ls --quiet')).not.toContain('token');
     expect(await ruche('restore token --from-trash')).toContain('Restored the secret token');
     expect(await ruche('secret ls --quiet')).toContain('token');
+
+    await ruche(`secret rotate token ${join(directory, 'key')}`);
+    await ruche('secret rm token token.v2');
+    await ruche('restore token --from-trash');
+    expect(await ruche('secret ls --quiet')).toContain('token.v2');
   });
 
   test('returns with a volume that was removed after it, and asks first if that was purged', async () => {

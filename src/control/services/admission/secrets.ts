@@ -38,7 +38,8 @@ export function returningSecrets(write: ProposedWrite): Violation[] {
     const name = secret.Internal.VersionOf;
     const versions = inUse.filter(({ Internal }) => name !== undefined && Internal.VersionOf === name);
     const newest = versions.toSorted((a, b) => createdAt(a) - createdAt(b)).at(-1);
-    if (newest === undefined || newest.ID === secret.ID || !wasReplaced(view, secret, newest)) return [];
+    if (newest === undefined) return origin === 'deploy' ? replacedBeforeRemoval(view, secret) : [];
+    if (newest.ID === secret.ID || !wasReplaced(view, secret, newest)) return [];
     // `specToRestore` lets a service return from a rotation with which it cannot run.
     if (origin === 'docker-rollback' && newest.Internal.Rotation !== undefined) return [];
     return {
@@ -50,6 +51,21 @@ export function returningSecrets(write: ProposedWrite): Violation[] {
       optOut: 'to return to an earlier content, rotate to it',
     };
   });
+}
+
+/** A removed stack without volumes has its secrets in the trash, while its files may still have a content that has leaked. */
+function replacedBeforeRemoval(view: View, secret: Secret): Violation[] {
+  const [name, stack] = [secret.Internal.VersionOf, secret.Spec.Labels?.[STACK_LABEL]];
+  if (name === undefined || stack === undefined) return [];
+  const items = Array.from(view.find('trashedObject', 'stack', stack), ({ Internal }) => Internal.Item);
+  const secrets = items.flatMap((item) => (item.Kind === 'secret' ? item.Object : []));
+  const versions = secrets.filter(({ Internal }) => (Internal.VersionOf ?? Internal.Rotation?.Of) === name);
+  const newest = versions.toSorted((a, b) => createdAt(a) - createdAt(b)).at(-1);
+  if (newest === undefined || digestOf(newest) === digestOf(secret)) return [];
+  const { Rotation, EarlierContents = [] } = newest.Internal;
+  if (![...(Rotation?.RetiredContents ?? []), ...EarlierContents].includes(digestOf(secret))) return [];
+  const problem = `the secret ${name} would return to a content that had been replaced before its stack was removed; to get the newest one, first restore the stack from the trash`;
+  return [{ code: 'secret', problem, accept: `secret:${name}` }];
 }
 
 const createdAt = ({ CreatedAt }: Secret) => Date.parse(CreatedAt);

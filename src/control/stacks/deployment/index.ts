@@ -116,6 +116,7 @@ export {
   removedPayloads,
   requestedPayloadCreation,
   requestedPayloadRemoval,
+  trashedSuccessor,
 } from './revisions/removed-payloads.ts';
 export { recordsWrittenBy, stackVolumeLocations } from './revisions/stack-volumes.ts';
 export { untrackedDataWarnings } from './revisions/untracked-data.ts';

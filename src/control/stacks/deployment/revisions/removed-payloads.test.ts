@@ -11,6 +11,7 @@ import {
   removedPayloads,
   requestedPayloadCreation,
   requestedPayloadRemoval,
+  trashedSuccessor,
 } from './removed-payloads.ts';
 
 const db = { volumes: [`data:${POSTGRES.dataDirectory}`], secrets: ['pw'] };
@@ -131,6 +132,35 @@ test('a hidden rotation goes to the trash with the last version that it has repl
   world.finishOperation();
   for (const name of ['key.v2', 'key']) remove(world, name);
   expect([world.view.count('secret'), removedContents(world).sort()]).toEqual([0, ['leaked', 'rotated']]);
+});
+
+test('an outdated version returns from the trash together with its rotation', () => {
+  const world = new ComposeWorld();
+  create(world, 'key', 'leaked');
+  world.startRotation('rotated');
+  world.finishOperation();
+  for (const name of ['key', 'key.v2']) remove(world, name);
+  const outdated =
+    removedPayloads(world.view).find(({ payload }) => payload.Spec.Name === 'key') ?? expect.unreachable();
+  world.commit(payloadRestore(world.view, trashedSuccessor(world.view, outdated) ?? expect.unreachable()));
+  expect(trashedSuccessor(world.view, outdated)).toBeUndefined();
+  world.commit(payloadRestore(world.view, outdated));
+  expect(contentInService(world, 'key')).toBe('rotated');
+});
+
+test.each([
+  ['leaked', ['secret:shop_pw']],
+  ['rotated', []],
+  ['new', []],
+])('a stack that is in the trash with a rotation asks about the content %s only if that was replaced', (pw, asked) => {
+  const world = new ComposeWorld({ web: {} });
+  const release = (pw: string) =>
+    world.up({ web: { secrets: ['pw'] } }, { top: { secrets: { pw: { file: './pw' } } }, files: { pw } }).omissions;
+  release('leaked');
+  world.startRotation('rotated');
+  world.finishOperation();
+  world.remove();
+  expect([release(pw), release(pw)]).toEqual([asked, []]);
 });
 
 test('a stack without volumes goes to the trash with its secret', () => {

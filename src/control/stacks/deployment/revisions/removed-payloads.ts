@@ -144,6 +144,18 @@ function trashedPayloads(view: View): RemovedPayload[] {
   });
 }
 
+/**
+ * Returns the removed version that has the current content of an outdated one. It must be restored first, because the
+ * outdated content would otherwise count as current again.
+ */
+export function trashedSuccessor(view: View, { kind, payload }: RemovedPayload): RemovedPayload | undefined {
+  if (successorOf(view, kind, payload.ID) !== undefined) return undefined;
+  const successors = trashedPayloads(view).filter((each) =>
+    each.payload.Internal.Rotation?.Replaces.includes(payload.ID),
+  );
+  return successors.toSorted((a, b) => Date.parse(a.payload.CreatedAt) - Date.parse(b.payload.CreatedAt)).at(-1);
+}
+
 /** @throws {RucheError} `stack-conflict` if another object has the name by now. */
 export function payloadRestore(view: View, { kind, payload, trashed }: RemovedPayload): Transaction {
   if (trashed === undefined) return showing(kind, payload);
