@@ -174,7 +174,7 @@ async function startRestored(
   try {
     // This endpoint has none of the query parameters of a plan, so they keep their defaults.
     const plan = await submit(exchange as Parameters<Submit>[0], {
-      request: { kind: 'rollback', stack, revision },
+      request: { kind: 'rollback', stack, revision, isFromTrash: true },
       purpose: 'restore',
       volumeSteps: steps,
     });

@@ -15,7 +15,7 @@ import {
   type ServiceSpec,
 } from '../../../model/index.ts';
 import { isReturn } from './origin.ts';
-import { type ProposedWrite, stackAround, type Violation, withLabels } from './rule.ts';
+import { earlierSpec, type ProposedWrite, stackAround, type Violation, withLabels } from './rule.ts';
 
 interface OwnedRoute {
   readonly spec: ServiceSpec;
@@ -46,7 +46,7 @@ export function strippedGuards(write: ProposedWrite): Violation[] {
   const keysOf = ({ guarded, open }: Exposure) =>
     missingGuards(guarded.route, open.route).map((guard) => `${describe(guarded)} ${describe(open)} ${guard}`);
   // A bypass that the service already has counts as chosen.
-  const existing = new Set(findAliases(write.live?.Spec ?? {}).flatMap(keysOf));
+  const existing = new Set(findAliases(earlierSpec(write) ?? {}).flatMap(keysOf));
   const added = findAliases(write.spec).filter((alias) => keysOf(alias).some((key) => !existing.has(key)));
   return violationsOf(
     write,

@@ -10,7 +10,7 @@ export type PlannedOrigin =
   | 'preview'
   /** `ruche rollback`. */
   | 'rollback'
-  /** The return of a stack that has no services, as from the trash. */
+  /** The return of a stack from the trash. */
   | 'restore'
   /** A stage of a clone, which the leader submits. */
   | 'clone'

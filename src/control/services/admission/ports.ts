@@ -16,7 +16,7 @@ import {
 } from '../../../model/index.ts';
 import { roleOfStack } from '../../../store/index.ts';
 import { isReturn } from './origin.ts';
-import { type ProposedWrite, stackAround, type Violation } from './rule.ts';
+import { earlierSpec, type ProposedWrite, stackAround, type Violation } from './rule.ts';
 
 const ADDRESS_LABEL = 'ruche.container.publish-addresses';
 
@@ -29,12 +29,13 @@ const numberOf = (port: PortConfig) => `${port.PublishedPort || port.TargetPort}
 /** Finds the ports that a write opens without an explicit address, although the stack has a reason to keep them closed. */
 export function openedPorts(write: ProposedWrite): Violation[] {
   const added = addedPorts(write);
-  const { view, origin, live, spec, plan } = write;
+  const { view, origin, spec, plan } = write;
   // The isolation of a preview refuses every port, so no line would open one.
   if (added.length === 0 || roleOfStack(view, spec.Labels?.[STACK_LABEL]) === 'preview') return [];
   const { before, after } = stackAround(write);
   const hasRoute = [...before, ...after].some(({ Labels }) => hasHttpRoutes(Labels));
-  const restricted = new Set(portsOnOneAddress(live?.Spec ?? {}).map(targetOf));
+  const earlier = earlierSpec(write) ?? {};
+  const restricted = new Set(portsOnOneAddress(earlier).map(targetOf));
   const inImage = plan?.dataStore.state === 'known' ? plan.dataStore.value : undefined;
   const dataStore = inImage ?? databaseOf(spec)?.name;
   const reasonOf = (port: PortConfig) => {
@@ -61,7 +62,7 @@ export function openedPorts(write: ProposedWrite): Violation[] {
       code: 'setting',
       problem: `port ${numbers} would be open to everyone who can reach a node, even through its firewall, although ${reason}. ${advice}. To publish it anyway, ${line}`,
       accept: `port:${numbers}`,
-      keep: (next) => withoutPorts(next, ports, live?.Spec ?? {}),
+      keep: (next) => withoutPorts(next, ports, earlier),
       keptNote: `port ${numbers} stays closed to other machines`,
       optOut: `to open it, publish it again, and ${line}`,
     };
@@ -81,7 +82,7 @@ export function portsOfUnknownImage(write: ProposedWrite): Violation[] {
 
 /** Returns the ports that a write opens to everyone, and for which the user has not said so. */
 function addedPorts(write: ProposedWrite): readonly PortConfig[] {
-  const { origin, live, spec, plan } = write;
+  const { origin, spec, plan } = write;
   const open = portsOnAllAddresses(spec);
   // A preview publishes none of the ports in its file.
   if (open.length === 0) return [];
@@ -89,7 +90,7 @@ function addedPorts(write: ProposedWrite): readonly PortConfig[] {
   if (isReturn(origin)) {
     // A release that has changed one of the two numbers has not closed the port.
     const published = new Set(openNow.filter(({ PublishedPort }) => PublishedPort).map(publishedOf));
-    const targets = new Set(portsOnAllAddresses(live?.Spec ?? {}).map(targetOf));
+    const targets = new Set(portsOnAllAddresses(earlierSpec(write) ?? {}).map(targetOf));
     return open.filter((port) => !published.has(publishedOf(port)) && !targets.has(targetOf(port)));
   }
   const existing = new Set(openNow.map(keyOf));

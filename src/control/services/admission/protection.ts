@@ -12,7 +12,7 @@ import {
   type ServiceSpec,
 } from '../../../model/index.ts';
 import { isReturn } from './origin.ts';
-import { type ProposedWrite, stackAround, type Violation, withLabels } from './rule.ts';
+import { earlierSpec, type ProposedWrite, stackAround, type Violation, withLabels } from './rule.ts';
 
 const DRILL_LABEL = 'ruche.backup.drill';
 const ACTION_LABEL = 'ruche.unreachable.action';
@@ -37,8 +37,8 @@ type Kind = (typeof KINDS)[number];
 
 /** Finds the protection that the data of a service has, and that the write neither has nor sets to `off`. */
 export function droppedProtection(write: ProposedWrite): Violation[] {
-  const { live, spec, plan } = write;
-  const owners = [...(live === undefined ? [] : [live.Spec]), ...(plan?.predecessors ?? [])];
+  const { spec, plan } = write;
+  const owners = [earlierSpec(write) ?? {}, ...(plan?.predecessors ?? [])];
   const violations: Violation[] = [];
   let kept = spec;
   for (const kind of KINDS) {

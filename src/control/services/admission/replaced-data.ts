@@ -33,7 +33,7 @@ import {
   targetOf,
 } from '../../volumes/records/index.ts';
 import { isReturn } from './origin.ts';
-import type { ProposedWrite, Violation } from './rule.ts';
+import { earlierSpec, type ProposedWrite, type Violation } from './rule.ts';
 
 /** The mounts of one piece of data, before and after a write. */
 interface Replacement {
@@ -44,24 +44,30 @@ interface Replacement {
 }
 
 /** Finds the paths with data that would start empty, or on older data. Removing a mount is no such case, because nothing starts on it. */
-export function replacedData({ view, origin, live, spec, plan }: ProposedWrite): Violation[] {
-  if (live === undefined || plan?.allowsEmptyVolumes) return [];
-  return [...potentialDataMounts(live.Spec), ...networkVolumeMounts(live.Spec)].flatMap((mount) => {
+export function replacedData(write: ProposedWrite): Violation[] {
+  const { view, origin, live, spec, plan } = write;
+  const earlier = earlierSpec(write);
+  if (earlier === undefined || plan?.allowsEmptyVolumes) return [];
+  const networkMounts = networkVolumeMounts(earlier);
+  // The volumes of a removed service may have been deleted since, which only the record of a local one shows.
+  const isInUse = (mount: Mount) =>
+    copiesOf(view, mount).length > 0 || (live === undefined ? networkMounts.includes(mount) : hasWritten(view, live));
+  return [...potentialDataMounts(earlier), ...networkMounts].flatMap((mount) => {
     const path = targetOf(mount);
     const atPath = mountsOf(spec).find((other) => targetOf(other) === path);
-    const successor = atPath ?? (mount === databaseMountOf(live.Spec) ? declaredDatabaseMount(spec) : undefined);
-    if (successor === undefined || hasSameData(mount, successor) || !hasData(view, live, mount)) return [];
+    const successor = atPath ?? (mount === databaseMountOf(earlier) ? declaredDatabaseMount(spec) : undefined);
+    if (successor === undefined || hasSameData(mount, successor) || !isInUse(mount)) return [];
     const isOtherSource = sourceOf(successor) !== sourceOf(mount);
     const isFilled = isOtherSource && isPrepared(view, successor) && !plan?.emptyPaths.has(dataNameOf(successor));
     if (isFilled || isIgnoredMount(spec, successor)) return [];
 
-    const change = describeReplacement(view, { live: live.Spec, spec, mount, successor });
+    const change = describeReplacement(view, { live: earlier, spec, mount, successor });
     const optOut = plan
       ? 'To start without that data, deploy with --allow-empty-volumes'
       : `Deploy the project with "${COMMAND.deploy}". To run without that data, first remove the mount in an update of its own`;
     const keep = (next: ServiceSpec) => withMount(next, mount);
     // The volume of a project's directory comes with labels and files of its own revision.
-    const isOfProject = isProjectDirectory(live.Spec, mount) || isProjectDirectory(spec, successor);
+    const isOfProject = isProjectDirectory(earlier, mount) || isProjectDirectory(spec, successor);
     return {
       code: 'data-at-risk',
       problem: isReturn(origin) ? change : `${change}\n    ${optOut}`,
@@ -152,8 +158,7 @@ function copiesOf(view: View, mount: Mount): VolumeRecord[] {
 }
 
 /** Network volumes, names with a template and the volumes of an adopted stack have no record under that name. */
-function hasData(view: View, { ID }: Service, mount: Mount): boolean {
-  if (copiesOf(view, mount).length > 0) return true;
+function hasWritten(view: View, { ID }: Service): boolean {
   return (
     [...view.find('volumeRecord', 'service', ID)].some((record) => mayHaveData(view, record)) ||
     [...view.tasksOfService(ID)].some(hasRun)

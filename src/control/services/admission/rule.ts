@@ -21,6 +21,8 @@ export interface ProposedWrite {
 export interface PlanContext {
   /** All services of the revision. */
   readonly specs: readonly ServiceSpec[];
+  /** The services of the stack's last release that no longer exist, as after `stack rm`. The stack still has what they had. */
+  readonly removedSpecs: readonly ServiceSpec[];
   /** The services from which this one takes over a volume, as after a rename. */
   readonly predecessors: readonly ServiceSpec[];
   /** In a spec, these look like the ports on 0.0.0.0. */
@@ -59,9 +61,14 @@ export function stackAround({ view, live, spec, plan }: ProposedWrite): Record<'
   const isOther = ({ Name }: ServiceSpec) => Name !== spec.Name;
   const others = liveSpecs(view, live?.Spec ?? spec).filter(isOther);
   return {
-    before: live === undefined ? others : [live.Spec, ...others],
+    before: [...(live === undefined ? [] : [live.Spec]), ...others, ...(plan?.removedSpecs ?? [])],
     after: [spec, ...(plan?.specs.filter(isOther) ?? others)],
   };
+}
+
+/** Returns the spec that a write replaces. A service that a plan creates again replaces the one that was removed. */
+export function earlierSpec({ live, spec, plan }: ProposedWrite): ServiceSpec | undefined {
+  return live?.Spec ?? plan?.removedSpecs.find(({ Name }) => Name === spec.Name);
 }
 
 export function withLabels(spec: ServiceSpec, labels: Readonly<Record<string, string>>): ServiceSpec {

@@ -140,6 +140,7 @@ function writeOf(
   const spec = change(live.Spec);
   const context: PlanContext = {
     specs: [spec],
+    removedSpecs: [],
     predecessors: [],
     portsWithoutAddress: spec.EndpointSpec?.Ports ?? [],
     dataStore: known(undefined),

@@ -39,6 +39,8 @@ interface RollbackRequest {
   readonly revision?: number | undefined;
   /** Whether the volumes are restored from their pre-release snapshots. */
   readonly withData?: boolean | undefined;
+  /** Whether the request undoes the removal of the stack. */
+  readonly isFromTrash?: boolean | undefined;
   /** What returns too, although a rollback keeps it by default. Each is a `CODE:NAME`. */
   readonly accepted?: readonly string[] | undefined;
 }

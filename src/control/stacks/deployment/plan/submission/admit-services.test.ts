@@ -183,6 +183,45 @@ test('one refusal lists a dropped guard, a dropped backup and a renamed volume',
   );
 });
 
+describe('a stack whose services have been removed', () => {
+  const top = { 'x-ruche': { backup: '@daily' } };
+  const db = { volumes: ['data:/data'] };
+  const services = { web: labeled(route({ allow: ALLOW })), db: { ...db, ports: ['127.0.0.1:6333:6333'] } };
+
+  function removedBy(client: string): ComposeWorld {
+    const world = cluster();
+    world.up({ web: labeled(route()), db: { ...db, ports: ['0.0.0.0:6333:6333'] } });
+    world.up(services, { top });
+    if (client === 'ruche') world.remove();
+    else for (const key of ['web', 'db']) world.removeService(world.named(key).ID);
+    world.run(30);
+    return world;
+  }
+
+  test.each(['ruche', 'docker'])('by %s still has its guard, its backups and its data', (client) => {
+    const world = removedBy(client);
+    expect(() => world.up({ web: labeled(route()), db: { volumes: ['files:/data'] } })).toThrow(
+      /3 reasons.*--allow-empty-volumes.*backup: off.*allow: "off"/s,
+    );
+    expect(() => world.up({ renamed: db })).toThrow('backup: off');
+    expect(world.up(services, { top }).omissions).toEqual([]);
+  });
+
+  test('keeps its guard and its closed port in a rollback', () => {
+    const world = removedBy('docker');
+    expect(world.rollBack(1).State).toBe('succeeded');
+    expect([guards(world), openPorts(world, 'db')]).toEqual([[['ruche.http.allow']], []]);
+  });
+});
+
+test('a first deployment that has failed gives the stack nothing', () => {
+  const world = cluster();
+  world.up({ web: labeled(route({ allow: ALLOW }), { image: 'crash:1' }) }, { state: 'failed' });
+  world.removeService(world.named('web').ID);
+  world.up({ web: labeled(route()) });
+  expect(guards(world)).toEqual([[]]);
+});
+
 test('a rollback keeps the newest content of a secret, and a deployment asks before it returns', () => {
   const world = cluster();
   const deploy = (command: string, key: string) =>

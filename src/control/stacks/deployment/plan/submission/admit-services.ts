@@ -1,5 +1,11 @@
 /** Takes each service of a revision through the rules of `services/admission`. */
-import { httpRoutes, parentStackOf, type RevisionContent, type ServiceSpec } from '../../../../../model/index.ts';
+import {
+  httpRoutes,
+  parentStackOf,
+  type RevisionContent,
+  type ServiceSpec,
+  stackId,
+} from '../../../../../model/index.ts';
 import type { View } from '../../../../../store/index.ts';
 import { known, unknown } from '../../../../runtime/fact.ts';
 import { type Finding, warning, withNamedSubject } from '../../../../runtime/write-context.ts';
@@ -13,9 +19,9 @@ import { predecessorsOf } from '../../revisions/volume-handover.ts';
 import type { PlanRequest, RequestInputs } from '../inputs.ts';
 import { type ProposedRevision, withFindings } from '../proposed-revision.ts';
 
-export function originOf(view: View, request: PlanRequest): PlannedOrigin {
+export function originOf(request: PlanRequest): PlannedOrigin {
   if (request.kind === 'deploy' && parentStackOf(request.accepted.stack) !== undefined) return 'preview';
-  if (request.kind === 'rollback' && servicesOfStack(view, request.stack).size === 0) return 'restore';
+  if (request.kind === 'rollback' && request.isFromTrash) return 'restore';
   return request.kind;
 }
 
@@ -32,7 +38,7 @@ export function admitServices(
   inputs: RequestInputs,
 ): ProposedRevision {
   const { view, stack, content, kept } = proposed;
-  const origin = originOf(view, request);
+  const origin = originOf(request);
   const liveServices = servicesOfStack(view, stack);
   const contextOf = planContexts(proposed, request, inputs);
   const findings: Finding[] = [];
@@ -60,12 +66,16 @@ function planContexts(
   const requests = new Map(sent.Services?.map((service) => [service.Spec?.Name, service]));
   const desired = new Map(content.Services.map((service) => [nameOfSpec(service.Spec), service]));
   const liveServices = servicesOfStack(view, stack);
-  const changeOf = (name: string) => ({ name, live: liveServices.get(name), desired: desired.get(name) });
-  const changes = Array.from(liveServices.keys(), changeOf);
+  const removedSpecs = lastReleasedSpecs(view, stack).filter((spec) => !liveServices.has(nameOfSpec(spec)));
+  const removed = removedSpecs.map((Spec) => [nameOfSpec(Spec), { Spec }] as const);
+  const earlier = new Map<string, { readonly Spec: ServiceSpec }>([...liveServices, ...removed]);
+  const changeOf = (name: string) => ({ name, live: earlier.get(name), desired: desired.get(name) });
+  const changes = Array.from(earlier.keys(), changeOf);
   const emptyVolumes = volumes?.inventory.volumes.filter(({ IsEmpty }) => IsEmpty) ?? [];
   const filledNames = new Set(volumes?.inventory.volumes.filter(({ IsEmpty }) => !IsEmpty).map(({ Name }) => Name));
   const common = {
     specs: content.Services.map(({ Spec }) => Spec),
+    removedSpecs,
     protection: sent.Protection ?? {},
     emptyPaths: new Set(emptyVolumes.map(({ Name }) => Name)).difference(filledNames),
     allowsEmptyVolumes: (request.kind === 'rollback' ? request.withData : sent.AllowsEmptyVolumes) === true,
@@ -81,6 +91,13 @@ function planContexts(
       dataStore: image.state === 'known' ? known(image.value.dataStore) : image,
     };
   };
+}
+
+/** A stack whose first deployments have all failed has had no release, so its files are still free to change. */
+function lastReleasedSpecs(view: View, stack: string): ServiceSpec[] {
+  const history = view.get('stack', stackId(stack))?.History ?? [];
+  if (!history.some(({ State, Origin }) => State === 'succeeded' && Origin !== 'removal')) return [];
+  return baseRevision(view, stack)?.content.Services.map(({ Spec }) => Spec) ?? [];
 }
 
 /** Returns the content with other services, and with the versions of the secrets that those use. */

@@ -125,7 +125,7 @@ export function decideSubmission(
     regroupings,
   );
   const write = {
-    origin: originOf(view, request),
+    origin: originOf(request),
     accepted: acceptedOmissions(request),
     proposed: complete,
     request,
