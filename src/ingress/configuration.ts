@@ -176,7 +176,14 @@ export interface HostOptions {
   readonly sourceAddress: string;
   /** The addresses or subnets at which clients may connect, besides loopback. If empty, all addresses are served. */
   readonly publishAddresses: readonly string[];
+  /**
+   * Set if the running HAProxy has had a passthrough route. Its old workers may have accepted connections whose ClientHello is still
+   * on its way. They send those to `OPENING_LISTENER`, so that listener must outlast the last such route.
+   */
+  readonly hadPassthrough?: boolean;
 }
+
+const hasOpeningListener = (routing: Routing, host: HostOptions) => host.hadPassthrough || hasPassthrough(routing);
 
 /** Identifies a configuration apart from its servers and certificates. HAProxy reports it as its description. */
 export interface ConfigurationId {
@@ -271,7 +278,7 @@ function publicFrontendLines(
     ...listenerLines(routing, host),
     ...accessLogLines(settings),
     ...handoverLines,
-    ...(isShared ? [`acl over_tls so_name -m str ${OPENING_LISTENER.name}`] : []),
+    ...(hasOpeningListener(routing, host) ? [`acl over_tls so_name -m str ${OPENING_LISTENER.name}`] : []),
     ...handOverIf('{ stopping }'),
     ...clientLines(settings),
     ...upgradeLines,
@@ -363,7 +370,8 @@ function listenerLines(routing: Routing, host: HostOptions): readonly string[] {
     ...(isShared ? [] : withProtocols(`${bind(settings.HttpsPort)} name https ${tls}`)),
   ]);
   const { socket, name } = OPENING_LISTENER;
-  if (isShared) lines.push(...withProtocols(`bind ${socket} mode 600 accept-proxy name ${name} ${tls}`));
+  if (hasOpeningListener(routing, host))
+    lines.push(...withProtocols(`bind ${socket} mode 600 accept-proxy name ${name} ${tls}`));
   return [...lines, ...admissionLines(settings, host)];
 }
 

@@ -73,7 +73,9 @@ interface AccessLogStore {
   markGap(): void;
 }
 
-export interface IngressProxyOptions extends Omit<HostOptions, 'hasIpv6'>, Pick<FailoverOptions, 'takeoverCommand'> {
+export interface IngressProxyOptions
+  extends Omit<HostOptions, 'hasIpv6' | 'hadPassthrough'>,
+    Pick<FailoverOptions, 'takeoverCommand'> {
   /** The result of `proxyDirectory`. */
   readonly directory: string;
   /** Replaces the usual path of HAProxy. */
@@ -100,7 +102,7 @@ interface Worker {
 /** Runs HAProxy while the node's endpoint records call for it, and keeps it in line with them. */
 export class IngressProxy {
   readonly #options: IngressProxyOptions;
-  readonly #host: HostOptions;
+  #host: HostOptions;
   readonly #haproxy: Haproxy;
   readonly #failover: Failover;
   readonly #certificates: CertificateStore;
@@ -114,7 +116,7 @@ export class IngressProxy {
   /** Keeps a scrape from reading the counters while a reload replaces the worker. */
   readonly #workerLock = new Semaphore(1);
   readonly #loadBackoff = new Backoff(LOAD_BACKOFF);
-  readonly #configurationIds = new WeakMap<Routing, ConfigurationId>();
+  #configurationIds = new WeakMap<Routing, ConfigurationId>();
   #input: { readonly records: Records; readonly nodeId: NodeId } | undefined;
   #plan: ProxyPlan | undefined;
   /** The stack of each service in `#plan`. */
@@ -310,6 +312,7 @@ export class IngressProxy {
   async #reconcile(requested: ProxyPlan, hasAllSecrets: boolean): Promise<void> {
     this.#mayBeRunning = true;
     let worker = await this.#findWorker();
+    await this.#updateHostOptions(worker);
     const plan = worker ? await withKeptPorts(requested, worker.servers, this.#host.sourceAddress) : requested;
     const desired = this.#configurationOf(plan.routing);
     const now = this.#options.clock.now();
@@ -339,6 +342,13 @@ export class IngressProxy {
     // The loop leaves a short pause between two passes.
     const isBusy = hasMoreCertificates || this.#drains.delaysAcknowledgment || this.#pendingReload !== undefined;
     if (!this.#isClosed) this.#loop.requeueAfter(isBusy ? 0 : CHECK_INTERVAL_MS);
+  }
+
+  async #updateHostOptions(worker: Worker | undefined): Promise<void> {
+    const hadPassthrough = worker !== undefined && (await this.#haproxy.isTransparent());
+    if (hadPassthrough === this.#host.hadPassthrough) return;
+    this.#host = { ...this.#host, hadPassthrough };
+    this.#configurationIds = new WeakMap();
   }
 
   /** Replaces an HAProxy that has loaded its first passthrough route, and cannot use its clients' addresses. Returns the current worker. */

@@ -4,10 +4,12 @@ import { once } from 'node:events';
 import { chmod, mkdtemp, readFile, rm } from 'node:fs/promises';
 import http from 'node:http';
 import https from 'node:https';
-import type { AddressInfo } from 'node:net';
+import { type AddressInfo, connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
 import { setTimeout as delay } from 'node:timers/promises';
+import tls from 'node:tls';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
 import { certificateIssuer } from '../../../src/ingress/acme/issuer.ts';
 import { IngressProxy } from '../../../src/ingress/index.ts';
@@ -151,6 +153,20 @@ function testPassthrough(): void {
     await apply();
     expect((await load.stop()).failures).toEqual([]);
     await expect.poll(() => isAlive(previous)).toBe(false);
+  });
+
+  test('serves a connection that it has accepted before the last such route was removed', async () => {
+    await addOwnProxy();
+    await addOrdinary();
+    await apply();
+    const socket = connect(ports.HttpsPort, '127.0.0.1');
+    onTestFinished(() => void socket.destroy());
+    await once(socket, 'connect');
+    records.putService('own', { host: 'own.test', port: 80, tls: 'off' }, 'own');
+    await apply();
+    const client = tls.connect({ socket, servername: 'web.test', ca: ca.certificate });
+    client.write('GET / HTTP/1.1\r\nHost: web.test\r\nConnection: close\r\n\r\n');
+    expect(await text(client)).toMatch(/^HTTP\/1.1 200/);
   });
 
   test('holds a connection during a planned change, also across a reload', async () => {
