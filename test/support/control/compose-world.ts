@@ -48,10 +48,10 @@ export class ComposeWorld extends OperationWorld {
   }
 
   /** Returns the plan of a deployment, and commits nothing. */
-  plan(services: Record<string, object>, options: ProjectOptions = {}) {
+  plan(services: Record<string, object>, options: ProjectOptions = {}, caller = unrestrictedCaller()) {
     const sent = requestOf(services, options);
     const accepted = runToCompletion(acceptStackRequest('shop', sent));
-    const inputs = { ...this.context, caller: unrestrictedCaller(), volumes: this.volumeInputs };
+    const inputs = { ...this.context, caller, volumes: this.volumeInputs };
     return planDeployment(this.view, { kind: 'deploy', accepted, sent }, inputs);
   }
 

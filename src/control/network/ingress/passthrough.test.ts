@@ -2,6 +2,7 @@ import { expect, test } from 'vitest';
 import { ComposeWorld } from '../../../../test/support/control/compose-world.ts';
 import { routeLabels } from '../../../../test/support/ingress/records.ts';
 import { httpRoutes, routeTarget, serviceKind } from '../../../model/index.ts';
+import { unrestrictedCaller } from '../../stacks/deployment/plan/inputs.ts';
 import { desiredCertificate } from './certificate-sources.ts';
 import { findHostConflict } from './hosts.ts';
 
@@ -37,6 +38,16 @@ test.each(['/', '/admin'])('does not take over the guarded path %s without the v
   world.up({ web: routed({ path, allow: '192.0.2.7' }) });
   expect(() => world.up({ web: {}, proxy }, { top })).toThrow(/would lose its allowlist/);
   world.up({ web: {}, proxy: { ...proxy, labels: { 'ruche.http.allow': 'off' } } }, { top });
+});
+
+test('the refusal of the ports prints the line, instead of advising an address or a privilege', () => {
+  const world = new ComposeWorld();
+  world.changeSettings({ Labels: { 'ruche.ingress.enabled': 'true' } });
+  world.up({ proxy }, { top });
+  const line = 'x-ruche: {domain: example.com}';
+  expect(() => world.plan({ proxy })).toThrow(line);
+  const authorizeRevision = () => expect.unreachable('an operator would be told to ask for port:443');
+  expect(() => world.plan({ proxy }, {}, { ...unrestrictedCaller(), authorizeRevision })).toThrow(line);
 });
 
 test('a task gets no TLS on a port for plain HTTP, and the reverse', () => {

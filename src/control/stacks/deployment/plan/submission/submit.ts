@@ -1,4 +1,5 @@
 /** Decides the transaction that stores a planned revision of a stack, and starts its deployment. */
+
 import {
   advise,
   type DataUpgrade,
@@ -47,6 +48,7 @@ import { checkNoRecovery, checkNoRestore } from '../volumes/existing-volumes.ts'
 import { acceptedOmissions, originOf } from './admit-services.ts';
 import { endEarlierDeployment, lockAgainstOperations } from './earlier-deployment.ts';
 import { enforceRefusals, noteDigests, notesOfChecks } from './findings.ts';
+import { checkIngressPorts } from './ingress-ports.ts';
 import { withLoginChanges } from './login-changes.ts';
 import { previewFields } from './previews.ts';
 import { oneThenAllServices, planComparison } from './release-baselines.ts';
@@ -106,6 +108,7 @@ export function decideSubmission(
   if (proposed.origin !== 'removal') checkNoRecovery(view, name);
   const running = origin === 'removal' ? undefined : withAdoptedData(proposed, chooseFallback(proposed, stored, now));
   const fallback = withNewPasswords(proposed, running, inputs.passwords);
+  checkIngressPorts(proposed);
   caller.authorizeRevision(proposed, fallback?.content);
 
   const lock = lockAgainstOperations(view, name, now);
