@@ -31,7 +31,10 @@ export function describeAddressUses(address: string, place: Place): string {
     : `; also remove or replace this address in ${formatList(keys.slice(0, MAX_NAMED_KEYS))}`;
 }
 
-/** Refuses a DNS server in a subnet of the project. The service would resolve no outside name. */
+/**
+ * Warns of a DNS server in a subnet of the project. That is no reason to refuse it: a running project may have a second server or
+ * need no outside name, and the address may be the virtual IP of a service.
+ */
 export function checkNameServers({ model, root }: Translation): void {
   // A standalone container on an attachable network can have a fixed address.
   const closed = Object.entries(model.networks ?? {}).filter(
@@ -52,9 +55,8 @@ export function checkNameServers({ model, root }: Translation): void {
       place.spend('values', pools.length);
       const pool = pools.find(({ subnet }) => prefixContains(parsePrefix(subnet), parseAddress(server)));
       if (pool === undefined) continue;
-      place.reject(
-        'unsupported',
-        `no task has a fixed address in the network ${pool.network}, so nothing would respond at ${server}; remove this DNS server`,
+      place.warn(
+        `No task has a fixed address in the network ${pool.network}, so queries to ${server} may get no response. Remove this DNS server.`,
       );
     }
 }
