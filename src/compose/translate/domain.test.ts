@@ -72,6 +72,22 @@ test('applies an allowlist to both ports', () => {
   expect(httpRoutes(service?.spec.Labels).map(({ Allow }) => Allow)).toEqual([['192.0.2.7/32'], ['192.0.2.7/32']]);
 });
 
+test.each([[['80:80']], [['80:80', '443:443']]])('does not let %j bypass the guard of another route', (ports) => {
+  const admin = { 'ruche.http.host': 'admin.test', 'ruche.http.port': '80', 'ruche.http.allow': '192.0.2.7' };
+  const withAdmin = (labels: object) => translate({ web: { ports, labels: { ...admin, ...labels } } });
+  const [problem] = problemsIn(() => withAdmin({}));
+  expect(problem?.message).toContain('the pages of admin.test without their allowlist');
+  const [label = ''] = problem?.message.match(/ruche\.http\.[\w.-]+/) ?? [];
+  expect(routesOf(withAdmin({ [label]: 'off' }))).toHaveLength(ports.length + 1);
+  expect(routesOf(withAdmin({ 'ruche.http.domain.allow': '192.0.2.7' }))).toHaveLength(ports.length + 1);
+});
+
+test('lets another route guard a path of the domain', () => {
+  const labels = { host: 'shop.test', path: '/admin', port: '80', allow: '192.0.2.7' };
+  const admin = Object.entries(labels).map(([name, value]) => `ruche.http.admin.${name}=${value}`);
+  expect(routesOf(translate({ web: { ports: ['80:80'], labels: admin } }))).toHaveLength(2);
+});
+
 const withLabels = (labels: object) => ({ web: { ports: ['443:443'], labels } });
 
 test.each([

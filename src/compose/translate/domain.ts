@@ -1,5 +1,13 @@
 /** Translates the key `domain` of `x-ruche` to the labels of routes. See docs/design/ingress.md#tls-passthrough. */
-import { checkLabels, httpRoutes, isPassthrough, labelInGroup, ROUTE_GUARDS } from '../../model/index.ts';
+import {
+  checkLabels,
+  guardsOf,
+  httpRoutes,
+  isPassthrough,
+  labelInGroup,
+  OFF,
+  ROUTE_GUARDS,
+} from '../../model/index.ts';
 import type { ComposeModel, ComposeService } from '../load/schema.ts';
 import { mapValues, own } from '../records.ts';
 import { failureOf, type Place, type Translation } from './context.ts';
@@ -104,6 +112,10 @@ export function reportDomain({ model, root }: Translation): void {
     );
   const placeOf = ({ key, index }: Pick<WebPort, 'key' | 'index'>) => root.key('services', key, 'ports', index);
   for (const ports of [http, https]) checkWebPorts(ports, model, placeOf);
+  for (const each of [...http, ...https]) {
+    const bypass = describeBypass(own(model.services, each.key)?.deploy?.labels ?? {}, hosts, each.port);
+    if (bypass !== undefined) placeOf(each).reject('refused', bypass);
+  }
 
   const [main] = [...https, ...http];
   const effect =
@@ -116,6 +128,25 @@ export function reportDomain({ model, root }: Translation): void {
         'The ingress cannot share UDP port 443, so this is left out. Browsers use TCP instead.',
       );
   }
+}
+
+/** A published port must not bypass the guard of a route, and neither must the domain that takes its place. */
+function describeBypass(labels: Labels, hosts: string, { target }: ComposePort): string | undefined {
+  const routes = httpRoutes(labels).filter(({ Port }) => Port === target);
+  const ofDomain = routes.filter(
+    ({ Name }) => own(labels, labelInGroup('ruche.http.host', Name || undefined)) === hosts,
+  );
+  for (const open of ofDomain.filter(({ Name }) => ['', OWN_GROUP, PLAIN_GROUP].includes(Name))) {
+    const labelOf = (guard: string) => labelInGroup(guard, open.Name || undefined);
+    // A route that has all names of the domain guards its path there too.
+    const elsewhere = routes.filter(({ Hosts }) => open.Hosts.some((host) => !Hosts.includes(host)));
+    for (const guarded of elsewhere) {
+      const guard = guardsOf(guarded).find((each) => own(labels, labelOf(each)) === undefined);
+      if (guard !== undefined)
+        return `the domain would serve the pages of ${guarded.Hosts[0]} without their ${ROUTE_GUARDS[guard]}; guard it too with the label ${labelOf(guard)}, or set that label to "${OFF}"`;
+    }
+  }
+  return undefined;
 }
 
 /** @param ports The entries for one published port. A file may have one for IPv4 and one for IPv6. */
