@@ -35,7 +35,8 @@ function deployIntent({ project, storedMode }: Session): RunOptions {
   return {
     wants: { version, key, ...(mode !== 'unknown' && { mode }) },
     changesRelease: true,
-    serves: true,
+    // Without an earlier release to compare with, an error page only causes a warning.
+    serves: !version.endsWith('-error'),
     jobs: project.hasMigration ? 'all' : 'some',
     givesUp: explicitLosses(project),
     variables: shellVariables(project),

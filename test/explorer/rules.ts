@@ -153,6 +153,9 @@ function dryRunsAreAccurate({ commands, hasOverlap, hasOutage }: Turn): string |
     const { dryRun } = command;
     if (dryRun?.hasChangedStack) return 'the dry run has changed the stack';
     if (dryRun?.status !== 0 || typeof command.status !== 'number') continue;
+    // A dry run succeeds although its plan lists what needs an answer.
+    const predictsRefusal = dryRun.output.includes('--accept ');
+    if (isRefused(command) && predictsRefusal) continue;
     if (isRefused(command)) return 'only the dry run was accepted';
     if (changesIn(dryRun.output) !== changesIn(command.output))
       return `the dry run has planned "${changesIn(dryRun.output)}" instead of "${changesIn(command.output)}"`;

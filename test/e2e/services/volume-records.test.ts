@@ -270,9 +270,11 @@ describe('in a cluster', () => {
   test('a service from the docker CLI waits while the disk of its host path is not mounted', async () => {
     const [disk, device] = [join(directory, 'disk'), join(directory, 'device')];
     const mountDisk = () => succeed('mount', ['--bind', device, disk]);
-    await shell('mkdir "$@"', disk, device);
+    await shell('mkdir "$1" "$2"; mount -t tmpfs disk "$2"', disk, device);
     await mountDisk();
-    onTestFinished(() => shell('! mountpoint -q "$1" || umount --lazy "$1"', disk).then(() => undefined));
+    onTestFinished(() =>
+      shell('umount --lazy "$2"; ! mountpoint -q "$1" || umount --lazy "$1"', disk, device).then(() => undefined),
+    );
     const options = `--constraint node.hostname==node2 --stop-grace-period 1s --mount type=bind,src=${disk},dst=/data`;
     await docker(`service create -d --no-resolve-image --name files ${options} busybox sleep 86400`);
     await runningTask('files');
