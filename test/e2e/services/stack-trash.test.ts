@@ -108,8 +108,9 @@ describe('a removed stack with PostgreSQL', { ...requiresPostgres }, () => {
     expect(await ruche('restore token --from-trash')).toContain('Restored the secret token');
     expect(await ruche('secret ls --quiet')).toContain('token');
 
-    await ruche(`secret rotate token ${join(directory, 'key')}`);
-    await ruche('secret rm token token.v2');
+    await writeFile(join(directory, 'token'), 'rotated');
+    await ruche(`secret rotate token ${join(directory, 'token')}`);
+    for (const name of ['token', 'token.v2']) await ruche(`secret rm ${name}`);
     await ruche('restore token --from-trash');
     expect(await ruche('secret ls --quiet')).toContain('token.v2');
   });
