@@ -1,5 +1,11 @@
 /** A secret has one name and one current value. Its versions are objects of their own, so a spec can name an outdated one. */
-import { type PayloadKind, type Secret, type ServiceSpec, STACK_LABEL } from '../../../model/index.ts';
+import {
+  type PayloadKind,
+  type RevisionPayload,
+  type Secret,
+  type ServiceSpec,
+  STACK_LABEL,
+} from '../../../model/index.ts';
 import type { View } from '../../../store/index.ts';
 import {
   digestOf,
@@ -18,7 +24,7 @@ export function undoneRotations(write: ProposedWrite): Violation[] {
   return addedPayloads(write).flatMap((payload) => {
     const { Kind, ID, Name } = payload;
     const successor = successorOf(write.view, Kind, ID) ?? successorOfContent(write.view, Kind, ID);
-    if (successor === undefined) return [];
+    if (successor === undefined) return recreatedAfterRemoval(write.view, payload);
     return {
       code: 'rotation-kept',
       keep: (next: ServiceSpec) => replacePayload(next, Kind, [payload], referenceTo(successor)),
@@ -38,7 +44,7 @@ export function returningSecrets(write: ProposedWrite): Violation[] {
     const name = secret.Internal.VersionOf;
     const versions = inUse.filter(({ Internal }) => name !== undefined && Internal.VersionOf === name);
     const newest = versions.toSorted((a, b) => createdAt(a) - createdAt(b)).at(-1);
-    if (newest === undefined) return origin === 'deploy' ? replacedBeforeRemoval(view, secret) : [];
+    if (newest === undefined) return origin === 'deploy' ? replacedBeforeRemoval(view, secret, name) : [];
     if (newest.ID === secret.ID || !wasReplaced(view, secret, newest)) return [];
     // `specToRestore` lets a service return from a rotation with which it cannot run.
     if (origin === 'docker-rollback' && newest.Internal.Rotation !== undefined) return [];
@@ -53,9 +59,16 @@ export function returningSecrets(write: ProposedWrite): Violation[] {
   });
 }
 
+/** `docker stack deploy` creates the secrets of a removed stack again. No current version exists that the service could get instead. */
+function recreatedAfterRemoval(view: View, { Kind, ID, Name }: RevisionPayload): Violation[] {
+  const secret = Kind === 'secret' ? view.get(Kind, ID) : undefined;
+  const isFromDocker = secret !== undefined && (secret.Internal.VersionOf ?? secret.Internal.Rotation) === undefined;
+  return isFromDocker ? replacedBeforeRemoval(view, secret, Name) : [];
+}
+
 /** A removed stack without volumes has its secrets in the trash, while its files may still have a content that has leaked. */
-function replacedBeforeRemoval(view: View, secret: Secret): Violation[] {
-  const [name, stack] = [secret.Internal.VersionOf, secret.Spec.Labels?.[STACK_LABEL]];
+function replacedBeforeRemoval(view: View, secret: Secret, name: string | undefined): Violation[] {
+  const stack = secret.Spec.Labels?.[STACK_LABEL];
   if (name === undefined || stack === undefined) return [];
   const items = Array.from(view.find('trashedObject', 'stack', stack), ({ Internal }) => Internal.Item);
   const secrets = items.flatMap((item) => (item.Kind === 'secret' ? item.Object : []));

@@ -163,6 +163,19 @@ test.each([
   expect([release(pw), release(pw)]).toEqual([asked, []]);
 });
 
+test('the docker CLI cannot bring back a replaced content while its stack is in the trash', () => {
+  const world = new ComposeWorld({ web: {} });
+  world.up({ web: { secrets: ['pw'] } }, { top: { secrets: { pw: { file: './pw' } } }, files: { pw: 'leaked' } });
+  world.startRotation('rotated');
+  world.finishOperation();
+  world.remove();
+  create(world, 'shop_pw', 'leaked', Labels);
+  expect(() => contentInService(world, 'shop_pw')).toThrow('had been replaced before its stack was removed');
+  remove(world, 'shop_pw');
+  create(world, 'shop_pw', 'rotated', Labels);
+  expect(contentInService(world, 'shop_pw')).toBe('rotated');
+});
+
 test('a stack without volumes goes to the trash with its secret', () => {
   const world = new ComposeWorld();
   world.up({ web: { secrets: ['pw'] } }, { top: { secrets: { pw: { file: './pw' } } }, files: { pw: 'only copy' } });
