@@ -31,3 +31,7 @@ services:
     deploy:
       mode: replicated-job
       labels: {ruche.cron.schedule: "0 3 * * *"}
+
+# The earlier database had snapshots. The recipe has replicas instead.
+x-ruche:
+  snapshots: "off"
