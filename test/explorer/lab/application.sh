@@ -12,7 +12,7 @@ reply() {
 # Appends the entry $1, if there is one, and prints the ledger.
 ledger() {
   if [ -z "$DATABASE" ]; then
-    wget -q -T 10 -O - "http://$STORE:4000/cgi-bin/rows?$1"
+    wget -q -O - "http://$STORE:4000/cgi-bin/rows?$1"
     return
   fi
   PGPASSWORD=$PASSWORD psql -qAt -v ON_ERROR_STOP=1 -h "$STORE" -U postgres -c "select pg_advisory_xact_lock(1);
