@@ -28,9 +28,9 @@ const { values: flags, positionals } = parseArgs({
     simulated: { type: 'boolean', default: false },
     pairs: { type: 'boolean', default: false },
     seed: { type: 'string' },
-    duration: { type: 'string', default: '10m' },
-    store: { type: 'string', default: 'busybox' },
-    jobs: { type: 'string', default: String(availableParallelism()) },
+    duration: { type: 'string' },
+    store: { type: 'string' },
+    jobs: { type: 'string' },
     verbose: { type: 'boolean', default: false },
     trace: { type: 'boolean', default: false },
     help: { type: 'boolean', default: false },
@@ -42,10 +42,19 @@ function wholeNumber(option: string, text: string): number {
   return Number(text);
 }
 
+function rejectUnusedOptions(): void {
+  const { simulated, store, jobs, trace, pairs, seed, duration } = flags;
+  if (simulated && store) throw new Error('--store needs a lab, so leave out --simulated');
+  if (!simulated && (jobs || trace)) throw new Error('--jobs and --trace need --simulated');
+  if (pairs && duration) throw new Error('--pairs plays all pairs, so it takes no --duration');
+  if (positionals.length > 0 && (pairs || seed || duration))
+    throw new Error('named scenarios take no --pairs, --seed or --duration');
+}
+
 function* scenarioNames(): Generator<string> {
   if (positionals.length > 0) return yield* positionals;
   if (flags.pairs) return yield* pairNames().map((name) => (flags.seed ? `${name}@${flags.seed}` : name));
-  const duration = parseDuration(flags.duration);
+  const duration = parseDuration(flags.duration ?? '10m');
   if (duration === undefined) throw new Error('--duration must be a time, such as 10m');
   const endsAt = performance.now() + nanosToMs(duration);
   for (let seed = wholeNumber('seed', flags.seed ?? '1'); performance.now() < endsAt; seed++) yield String(seed);
@@ -74,7 +83,7 @@ async function simulateAll(names: Iterator<string> & Iterable<string>): Promise<
 }
 
 async function playInLab(names: Iterable<string>): Promise<void> {
-  const { store } = flags;
+  const { store = 'busybox' } = flags;
   if (store !== 'busybox' && store !== 'postgres') throw new Error('--store must be busybox or postgres');
   const { LabCluster } = await import('./lab/cluster.ts');
   await using lab = await LabCluster.start(store);
@@ -86,8 +95,12 @@ async function playInLab(names: Iterable<string>): Promise<void> {
 
 if (flags.help) console.log(USAGE);
 else {
+  rejectUnusedOptions();
   const names = scenarioNames();
-  const jobs = Math.min(wholeNumber('jobs', flags.jobs), positionals.length || Number.POSITIVE_INFINITY);
+  const jobs = Math.min(
+    wholeNumber('jobs', flags.jobs ?? String(availableParallelism())),
+    positionals.length || Number.POSITIVE_INFINITY,
+  );
   if (flags.simulated) await Promise.all(Array.from({ length: jobs }, () => simulateAll(names)));
   else await playInLab(names);
 
