@@ -41,7 +41,7 @@ import {
 } from '../model/index.ts';
 import { stackCountsFor, type View } from '../store/index.ts';
 import { drillProblems } from './clones.ts';
-import { chainExpiryProblems, confirmedAtOf, findChainTrouble, throttlingNotes } from './continuous-backups.ts';
+import { chainExpiryProblems, confirmedAtOf, findChainProblem, throttlingNotes } from './continuous-backups.ts';
 import { recoveryProblems } from './recovery.ts';
 
 const DAMAGE = `the backup repository is damaged, so old and new snapshots may be unreadable; run: ${commandOf({ Kind: 'repair-backups' })}`;
@@ -218,8 +218,8 @@ function healthOf(
       State: 'no-repository',
       Problem: `the cluster has no backup repository; run: ${commandOf({ Kind: 'set-repository' })}`,
     };
-  const trouble = service && schedule && findChainTrouble(view, service, now);
-  if (trouble !== undefined) return trouble;
+  const chainProblem = service && schedule && findChainProblem(view, service, now);
+  if (chainProblem !== undefined) return chainProblem;
   if (record?.Attempt?.Error !== undefined) return { State: 'failed', Problem: record.Attempt.Error };
   if (dueAt !== undefined && overdueAt !== undefined && now > overdueAt)
     return { State: 'overdue', Problem: `it was due at ${timeOf(dueAt)} and has not ended` };

@@ -26,15 +26,15 @@ export function confirmedAtOf(view: View, record: VolumeRecord): Instant | undef
   return times.length === 0 ? undefined : Math.max(...times);
 }
 
-type Trouble = Required<Pick<BackupStatus, 'State' | 'Problem'>>;
+type ChainProblem = Required<Pick<BackupStatus, 'State' | 'Problem'>>;
 
 /** Says why the continuous backup of a service does not keep its interval, if it has one that does not. */
-export function findChainTrouble(view: View, service: Service, now: Instant): Trouble | undefined {
+export function findChainProblem(view: View, service: Service, now: Instant): ChainProblem | undefined {
   const records = [...view.find('volumeRecord', 'service', service.ID)];
-  return records.map((record) => troubleOfRecord(view, service, record, now)).find((trouble) => trouble !== undefined);
+  return records.map((record) => problemOfRecord(view, service, record, now)).find((problem) => problem !== undefined);
 }
 
-function troubleOfRecord(view: View, service: Service, record: VolumeRecord, now: Instant): Trouble | undefined {
+function problemOfRecord(view: View, service: Service, record: VolumeRecord, now: Instant): ChainProblem | undefined {
   const members = chainMembersOf(view, record);
   if (members[0] === undefined) return undefined;
   const { IsBroken, Error: error, RenewalError } = findChain(view, backupChainId(members[0].ID)) ?? {};

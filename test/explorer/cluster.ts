@@ -68,7 +68,7 @@ export interface Cluster {
   addUsers(stack: string, neighborStack: string): Promise<void>;
   run(invocation: Invocation): Promise<Outcome>;
   visit(request: Request): Promise<Response>;
-  /** Reports whether a stranger can connect to a TCP port of the nodes. */
+  /** Reports whether an anonymous visitor can connect to a TCP port of the nodes. */
   isOpen(port: number): Promise<boolean>;
   /** Reads a document of the API as an administrator. */
   read<Body>(path: string): Promise<Body>;

@@ -93,16 +93,16 @@ async function playTurn(session: Session, { first, second, outage }: Step, befor
   const hasOutage = outage !== undefined;
   const { commands } = session;
   const isUnfinished = commands.some(({ status, line }) => status !== 0 || line.includes('--detach'));
-  if (isUnfinished || hasOutage) await session.look(`ruche stack wait ${session.project.stack}`);
+  if (isUnfinished || hasOutage) await session.runUnrecorded(`ruche stack wait ${session.project.stack}`);
   const mayContinue = hasOutage || commands.some(({ line }) => /^docker|^ruche (node|run)/.test(line));
   if (mayContinue) await cluster.sleep(SETTLE_MS);
   const visits = await visitors.stop();
 
   // Exit status 0 claims that the site works now, but an outage or another command can interfere.
-  const patienceMs = hasOutage ? RECOVERY_MS : SETTLE_MS;
+  const timeoutMs = hasOutage ? RECOVERY_MS : SETTLE_MS;
   const isDownOnPurpose = commands.some(({ stops, status }) => stops && status === 0);
   const mayWait = hasOutage || (!isDownOnPurpose && (second !== undefined || !commands.at(-1)?.serves));
-  const giveUpAt = cluster.now() + (mayWait ? patienceMs : 0);
+  const giveUpAt = cluster.now() + (mayWait ? timeoutMs : 0);
   let after = await observe(cluster, session.project);
   while (after.page === undefined && before.page !== undefined && cluster.now() < giveUpAt) {
     await cluster.sleep(5_000);
@@ -119,7 +119,7 @@ async function cutPower(session: Session, seed: number): Promise<void> {
   await session.cluster.outage(node, forMs);
 }
 
-/** The site's owner, who writes a row every second, and a stranger without the password. */
+/** The site's owner, who writes a row every second, and an anonymous visitor without the password. */
 class Visitors {
   readonly #visits: Promise<Visit>[] = [];
   readonly #loop: Promise<void>;
@@ -140,11 +140,11 @@ class Visitors {
     const { cluster } = session;
     const host = hostOf(session.project.stack);
     const visit = async (row: number) => {
-      const [owner, stranger] = await Promise.all([
+      const [owner, anonymous] = await Promise.all([
         cluster.visit({ host, hasPassword: true, row }),
         cluster.visit({ host, hasPassword: false }),
       ]);
-      return { row, owner, stranger };
+      return { row, owner, anonymous };
     };
     while (!this.#isStopped) {
       this.#visits.push(visit(session.nextRow()));

@@ -27,11 +27,11 @@ export async function readConfiguration(cluster: Cluster, stack: string) {
 export async function observe(cluster: Cluster, { stack, publishedPort }: Project): Promise<Observation> {
   const host = hostOf(stack);
   const owner = await cluster.visit({ host, hasPassword: true });
-  const stranger = await cluster.visit({ host, hasPassword: false });
+  const anonymous = await cluster.visit({ host, hasPassword: false });
   const { text, ...protection } = await readConfiguration(cluster, stack);
   return {
     page: isPage(owner) ? owner : undefined,
-    isGuarded: stranger === 'failed' ? undefined : stranger === 'denied',
+    isGuarded: anonymous === 'failed' ? undefined : anonymous === 'denied',
     isPortOpen: await cluster.isOpen(publishedPort),
     configuration: text,
     ...protection,

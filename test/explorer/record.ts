@@ -38,7 +38,7 @@ export interface Command extends Invocation, Outcome, Intent {
 
 export interface Observation {
   readonly page: Page | undefined;
-  /** Undefined if the site neither serves nor denies a stranger. */
+  /** Undefined if the site neither serves nor denies an anonymous visitor. */
   readonly isGuarded: boolean | undefined;
   readonly isPortOpen: boolean;
   /** Whether a service has snapshots or a standby. */
@@ -51,7 +51,7 @@ export interface Observation {
 export interface Visit {
   readonly row: number | undefined;
   readonly owner: Response;
-  readonly stranger: Response;
+  readonly anonymous: Response;
 }
 
 /** What has happened between two calm moments. */

@@ -33,7 +33,7 @@ function ruleOf(command: Partial<Command>, after: Partial<Observation> = {}, res
 const violations: Record<keyof typeof RULES, Array<Parameters<typeof ruleOf>>> = {
   'nothing-is-given-up-by-omission': [
     [{}, { isGuarded: false }],
-    [{}, {}, { visits: [{ row: undefined, owner: page, stranger: page }] }],
+    [{}, {}, { visits: [{ row: undefined, owner: page, anonymous: page }] }],
     [{}, { isPortOpen: true }],
     [{ givesUp: ['guard'] }, { isProtected: false }],
     [{}, serving({ key: 0 })],
@@ -45,11 +45,11 @@ const violations: Record<keyof typeof RULES, Array<Parameters<typeof ruleOf>>> =
   'tasks-start-on-their-own-data': [
     [{}, serving({ entries: [-2, 1] })],
     [{ status: 1, discards: true }, serving({ entries: [] })],
-    [{}, {}, { visits: [{ row: 3, owner: page, stranger: 'denied' }] }],
+    [{}, {}, { visits: [{ row: 3, owner: page, anonymous: 'denied' }] }],
     [{}, serving({ entries: [-2, 1, 2, SECOND_WRITER] })],
   ],
   'unknown-is-not-safe': [[{ isRehearsed: true, jobs: 'some' }, serving({ entries: [-2, 1, 2, DAMAGE] })]],
-  'requests-wait-for-planned-stops': [[{}, {}, { visits: [{ row: 3, owner: 'failed', stranger: 'denied' }] }]],
+  'requests-wait-for-planned-stops': [[{}, {}, { visits: [{ row: 3, owner: 'failed', anonymous: 'denied' }] }]],
   'jobs-run-once-per-release': [
     [{ jobs: 'all' }, serving({ version: '3' })],
     [{}, serving({ entries: [-2, 1, 2, -2] })],

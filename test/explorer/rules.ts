@@ -29,8 +29,8 @@ function nothingIsGivenUpByOmission({ before, after, visits }: Turn, memory: Mem
   const commands = accepted(memory.unseen);
   const keeps = (thing: Possession) => !commands.some(({ givesUp }) => givesUp?.includes(thing));
   const isSameStack = !commands.some(({ removes }) => removes !== undefined);
-  const hasServedStranger = after.isGuarded === false || visits.some(({ stranger }) => isPage(stranger));
-  if (memory.isGuarded && hasServedStranger && isSameStack && keeps('guard')) return 'the site has lost its password';
+  const hasServedAnonymous = after.isGuarded === false || visits.some(({ anonymous }) => isPage(anonymous));
+  if (memory.isGuarded && hasServedAnonymous && isSameStack && keeps('guard')) return 'the site has lost its password';
   if (!before.isPortOpen && after.isPortOpen && keeps('closed port')) return "the store's port is open";
   if (before.isProtected && !after.isProtected && isSameStack && keeps('protection'))
     return 'the data has lost its protection';

@@ -146,8 +146,8 @@ export class Session {
     return await this.run(line, options, { ...outcome, hasChangedStack: before.text !== after.text });
   }
 
-  /** Runs a command that only looks or waits. It is not part of the transcript. */
-  look(line: string): Promise<Outcome> {
+  /** Runs a command that only reads or waits. It is not part of the transcript. */
+  runUnrecorded(line: string): Promise<Outcome> {
     return this.cluster.run(this.#invocationOf(line, {}));
   }
 

@@ -43,8 +43,8 @@ function checkLabelsOfRoute(labels: Labels, { Name, Hosts }: HttpRoute): void {
   for (const [label, value] of Object.entries(labels)) {
     const { name = '', group = '' } = findLabel(label) ?? {};
     const isOfRoute = name.startsWith('ruche.http.') && group === Name;
-    const asksForNothing = value === OFF || value === 'false';
-    if (!isOfRoute || asksForNothing || PASSTHROUGH_LABELS.has(name)) continue;
+    const isDisabled = value === OFF || value === 'false';
+    if (!isOfRoute || isDisabled || PASSTHROUGH_LABELS.has(name)) continue;
     throw modelError('spec-unusable', {
       reason: `${label} cannot take effect, because the ingress passes the TLS of ${Hosts[0]} to the service unopened: remove the label, and configure this in the service`,
     });

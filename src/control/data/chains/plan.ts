@@ -108,8 +108,8 @@ export interface LinkParent {
 /** Returns the states on which a link can build, best first. The node may have deleted the snapshots of the best one. */
 export function chooseParents(tip: ChainTip, timeMs: number, hourMs: number): LinkParent[] {
   const { Newest, Hourly, Full, IntervalBytes } = tip;
-  const hasRoom = IntervalBytes <= Math.max(MAX_INTERVAL_BYTES, Full.SizeBytes);
-  const isSameHour = hasRoom && Math.floor(timeMs / hourMs) === Math.floor(Hourly.TimeMs / hourMs);
+  const isBelowSizeLimit = IntervalBytes <= Math.max(MAX_INTERVAL_BYTES, Full.SizeBytes);
+  const isSameHour = isBelowSizeLimit && Math.floor(timeMs / hourMs) === Math.floor(Hourly.TimeMs / hourMs);
   const onNewest = { state: Newest, kind: isSameHour ? 'interval' : 'hourly' } as const;
   if (Newest.ID === Hourly.ID) return [onNewest];
   const onHourly = { state: Hourly, kind: 'hourly' } as const;
